@@ -129,6 +129,7 @@ def apply_entries(
     cdef uint64_t ts_ms
     cdef Header header
     cdef Key key = Key.__new__(Key, rows, entry.served)
+    # This is the digest behind the last complete entry. The cursor's also covers a partial one.
     cdef uint32_t digest = key._digest
     key.answers = replies is not None
     key.reply_bytes = entry.left_bytes
@@ -183,7 +184,8 @@ cdef tuple _read_command(const unsigned char *start, Py_ssize_t size, Py_ssize_t
     cdef const unsigned char *end = start + size
     cdef const unsigned char *pos
     cdef const unsigned char *body
-    cdef int64_t count = 0, length = 0
+    cdef int64_t count = 0
+    cdef int64_t length = 0
     cdef list args = []
     if not 0 <= offset < size or start[offset] != b"*":
         raise _malformed(offset)

@@ -57,6 +57,7 @@ def count_bits(bytes value not None):
 
 
 cdef inline uint64_t _combined(char operation, uint64_t one, uint64_t other) noexcept nogil:
+    """Combine two words. `operation` is the first letter of AND, OR or XOR."""
     if operation == b"A":
         return one & other
     return one | other if operation == b"O" else one ^ other
@@ -84,7 +85,8 @@ def combine_bits(bytes operation not None, values):
     cdef tuple found = tuple(values)
     cdef bytes value
     cdef bytes result
-    cdef Py_ssize_t size, longest = 0
+    cdef Py_ssize_t size
+    cdef Py_ssize_t longest = 0
     cdef char *pos
     if operation not in (b"AND", b"OR", b"XOR") or not found:
         raise ValueError(f"{operation!r} of {len(found)} values")
@@ -98,6 +100,7 @@ def combine_bits(bytes operation not None, values):
     for value in found[1:]:
         size = len(value)
         _combine(operation[0], pos, PyBytes_AS_STRING(value), size)
+        # A shorter value counts as padded with zeros, and those change the result only for AND.
         if operation == b"AND":
             memset(pos + size, 0, <size_t>(longest - size))
     return result
@@ -128,7 +131,8 @@ cdef bint _decompress(
     const unsigned char *pos, const unsigned char *end, char *found, Py_ssize_t size
 ) noexcept nogil:
     """Decompress into `found`; return whether the data is valid and yields exactly `size` bytes."""
-    cdef Py_ssize_t done = 0, length, distance, start, step
+    cdef Py_ssize_t done = 0
+    cdef Py_ssize_t length, distance, start, step
     cdef unsigned char head
     while pos < end:
         head = pos[0]

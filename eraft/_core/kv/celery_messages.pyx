@@ -24,6 +24,7 @@ cdef Bulk _note_start = bulk_of(NOTE_START)
 cdef Bulk _message_start = bulk_of(b'{"body":')
 cdef Bulk _tag_name = bulk_of(b'"delivery_tag":')
 cdef Bulk _task_name = bulk_of(b'"task":')
+# The keys for remote control and for events have these endings. Their messages get no notes.
 cdef Bulk _control = bulk_of(b"celery.pidbox")
 cdef Bulk _events = bulk_of(b"celeryev")
 

@@ -93,7 +93,7 @@ cdef object _read(Key key, object reply):
 
 cdef object _read_declared(Key key, const Bulk *args, int count):
     """Pass an opened read to its declared function. Undo the hit or miss, which that recounts."""
-    if key.value.size:
+    if key.value.size:  # `open` leaves the value empty only for a missing key
         key.hits -= 1
     else:
         key.misses -= 1
@@ -122,7 +122,8 @@ cdef object _change_all(
     cdef Tree tree = key.open(kind)
     cdef const Bulk *field
     cdef Name name
-    cdef int i, changed = 0
+    cdef int i
+    cdef int changed = 0
     for i in range(2, count):
         field = _hashed(key, &name, b"f", &args[i])
         changed += (tree.change(field, NULL) if value == NULL else tree.add(field, value)) != 0
@@ -132,7 +133,8 @@ cdef object _change_all(
 
 cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) except -1:
     """Return how many ranks lie between Redis's `start` and `stop`; set `first` to the lowest."""
-    cdef int64_t start = read_integer(&ends[0]), stop = read_integer(&ends[1])
+    cdef int64_t start = read_integer(&ends[0])
+    cdef int64_t stop = read_integer(&ends[1])
     start = max(start + length, 0) if start < 0 else start
     stop = stop + length if stop < 0 else min(stop, length - 1)
     first[0] = start if start <= stop else 0
@@ -157,7 +159,8 @@ cdef int _signal_note(Key key, const Bulk *field) except -1:
 cdef object _hset(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(HASH)
     cdef Name name
-    cdef int i, added = 0
+    cdef int i
+    cdef int added = 0
     if count % 2:
         raise SlowPath
     for i in range(2, count, 2):
@@ -334,7 +337,8 @@ register(b"RPUSH", 3, MAX_ARGS, _rpush)
 
 cdef bytes _take(Key key, Tree tree, bint left):
     """Remove and return the first or the last element, None if there is none."""
-    cdef uint64_t length = tree.count(), rank = 0 if left else length - 1
+    cdef uint64_t length = tree.count()
+    cdef uint64_t rank = 0 if left else length - 1
     cdef bytes element
     if length == 0:
         return None
@@ -401,7 +405,8 @@ register(b"BRPOP", 3, MAX_ARGS, _brpop)
 
 cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
     """Move an element to another list; SlowPath if both keys are the same."""
-    cdef Tree source = key.open(LIST), destination
+    cdef Tree source = key.open(LIST)
+    cdef Tree destination
     cdef bytes element = _take(key, source, from_left)
     cdef Bulk value
     if element is None:
@@ -417,6 +422,7 @@ cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
     # The cursor knows only one key, so it has to find each of the two again.
     key.move(&args[1])
     key.find()
+    # This writes the pages of both trees, so the second `store` cannot raise SlowPath any more.
     key.store(source, LIST, None)
     key.move(&args[2])
     key.find()
@@ -457,7 +463,9 @@ register(b"BLMOVE", 6, 6, _lmove)
 cdef object _lrem(Key key, const Bulk *args, int count):
     """Handle only the removal of one element from a short list."""
     cdef Tree tree = key.open(LIST)
-    cdef int64_t step = read_integer(&args[2]), length = <int64_t>tree.count(), rank
+    cdef int64_t step = read_integer(&args[2])
+    cdef int64_t length = <int64_t>tree.count()
+    cdef int64_t rank
     if (step != 1 and step != -1) or length > SEARCHED:
         return run_declared(key, args, count)
     rank = tree.find(
@@ -473,7 +481,8 @@ register(b"LREM", 4, 4, _lrem)
 
 cdef object _ltrim(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(LIST)
-    cdef int64_t length = <int64_t>tree.count(), first = 0
+    cdef int64_t length = <int64_t>tree.count()
+    cdef int64_t first = 0
     cdef int64_t kept = _ranks_between(args + 2, length, &first)
     tree.remove_ranks(0, first)
     tree.remove_ranks(kept, length - first - kept)
@@ -494,7 +503,9 @@ register(b"LLEN", 2, 2, _llen)
 
 cdef bint _is_decimal(const Bulk *text) noexcept:
     """Return whether a score has only digits, a sign, and an inner point."""
-    cdef Py_ssize_t i, first = text.size > 0 and text.data[0] == b"-"
+    cdef Py_ssize_t i
+    # The digits begin at `first`, which is 1 behind a minus sign and otherwise 0.
+    cdef Py_ssize_t first = text.size > 0 and text.data[0] == b"-"
     cdef bint has_point = False
     if not first < text.size <= SCORE_CHARS:
         return False
@@ -530,12 +541,14 @@ cdef object _zadd(Key key, const Bulk *args, int count):
     cdef const Bulk *member
     cdef Name by_member, by_score
     cdef uint64_t score
-    cdef int i, added = 0
+    cdef int i
+    cdef int added = 0
     cdef bytes old
     if count % 2 or not _is_decimal(&args[2]):
         return run_declared(key, args, count)
     for i in range(2, count, 2):
-        score, member = _score(&args[i]), _hashed(key, &by_member, b"m", &args[i + 1])
+        score = _score(&args[i])
+        member = _hashed(key, &by_member, b"m", &args[i + 1])
         old = tree.lookup(member)
         if old is not None:
             if _read_score(old) == score:
@@ -555,7 +568,8 @@ register(b"ZADD", 4, MAX_ARGS, _zadd)
 cdef object _zrem(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(SORTED_SET)
     cdef Name name
-    cdef int i, removed = 0
+    cdef int i
+    cdef int removed = 0
     cdef bytes old
     for i in range(2, count):
         old = tree.take(_hashed(key, &name, b"m", &args[i]))
@@ -674,7 +688,9 @@ register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
 cdef object _range(Key key, const Bulk *args, int count, bint backwards):
     """Handle only a range by rank, of at most RANGED members."""
     cdef Tree tree = key.open(SORTED_SET)
-    cdef int64_t length = <int64_t>tree.count() // 2, first = 0, number, rank
+    cdef int64_t length = <int64_t>tree.count() // 2
+    cdef int64_t first = 0
+    cdef int64_t number, rank
     cdef list found = []
     if count == 5 and not is_word(&args[4], b"WITHSCORES"):
         return _read_declared(key, args, count)
@@ -711,7 +727,8 @@ cdef object _remove_rank(Key key, Tree tree, int64_t rank, int64_t number, bytes
 cdef object _zremrangebyrank(Key key, const Bulk *args, int count):
     """Handle only one rank or none: job queues keep their last results that way."""
     cdef Tree tree = key.open(SORTED_SET)
-    cdef int64_t first = 0, number = _ranks_between(args + 2, <int64_t>tree.count() // 2, &first)
+    cdef int64_t first = 0
+    cdef int64_t number = _ranks_between(args + 2, <int64_t>tree.count() // 2, &first)
     if number > 1:
         return run_declared(key, args, count)
     return _remove_rank(key, tree, first, number, b"zremrangebyrank")

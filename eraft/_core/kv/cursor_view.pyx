@@ -290,6 +290,7 @@ cdef class CursorView:
 
     def change(self, bytes row_key not None, bytes value not None, expiry_ms, old_expiry_ms):
         self._read_known(row_key)
+        # The patch goes onto the bare header, so that nothing of the old value remains.
         header = self._key._row[:PyBytes_GET_SIZE(self._key._row) - self._key.value.size]
         self._patch(row_key, header, 0, value, expiry_ms, old_expiry_ms)
 
@@ -351,7 +352,7 @@ cdef class CursorView:
         if root._kind == PIECES:  # the lookup of the string has counted the hit already
             key.hits -= 1
             self._read_key = row_key if key.value.size else None
-        if key.value.size:
+        if key.value.size:  # `open` leaves the value empty only for a missing key
             root.old_expiry_ms = key.expiry_ms
             root._old_version = eraft_row_version(bulk_of(key._row).data)
         if not self._opened:
@@ -368,6 +369,7 @@ cdef class CursorView:
         if key._notifier is not None:
             _notify_changes(key._notifier, self.notifications, key._version, key.clock_ms)
         for root in self._opened:
+            # A key that was missing, and whose collection is empty again, has no row to change.
             if root.tree.changed and (root.old_expiry_ms is not None or not root.is_empty):
                 if root.row_key != key._row_key:
                     self._go_to(root.row_key)
@@ -416,6 +418,7 @@ cdef object run_declared(Key key, const Bulk *args, int count):
     cdef CursorView view = CursorView.__new__(CursorView)
     cdef Py_ssize_t work_bytes = key.turn_bytes // 2
     cdef int64_t room_bytes = limits.ELEMENTS_REPLY_BYTES
+    # A negative `reply_bytes` forbids values in the reply, as within an idempotent request.
     if command is None or key.reply_bytes < 0:
         raise SlowPath
     if command.writes:

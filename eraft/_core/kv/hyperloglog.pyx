@@ -32,7 +32,8 @@ cdef enum:
     # SHIFT, SEED and FACTOR are the constants of the hash function, MurmurHash64A.
     SHIFT = 47
 
-cdef uint64_t SEED = 0xADC83B19ULL, FACTOR = 0xC6A4A7935BD1E995ULL
+cdef uint64_t SEED = 0xADC83B19ULL
+cdef uint64_t FACTOR = 0xC6A4A7935BD1E995ULL
 
 REGISTERS = COUNT
 HEADER_BYTES = HEADER
@@ -70,7 +71,8 @@ cdef inline unsigned char *_write_run(unsigned char *pos, int value, int length)
     elif length <= MAX_SHORT_RUN:
         pos[0] = <unsigned char>(length - 1)
     else:
-        pos[0], pos[1] = <unsigned char>(LONG_ZEROS | (length - 1) >> 8), (length - 1) & 255
+        pos[0] = <unsigned char>(LONG_ZEROS | (length - 1) >> 8)
+        pos[1] = (length - 1) & 255
         pos += 1
     return pos + 1
 
@@ -93,7 +95,8 @@ cdef int _open(Sketch *sketch, bytes given) except -1:
     """Point `sketch` to the given bytes, and decode a sparse one; ValueError if it is damaged."""
     cdef const unsigned char *pos = given
     cdef const unsigned char *end = pos + len(given)
-    cdef int index = 0, length
+    cdef int index = 0
+    cdef int length
     sketch.data = pos
     sketch.size = len(given)
     if sketch.size == DENSE_BYTES and pos[ENCODING_AT] == 0:
@@ -135,7 +138,8 @@ cdef bint _split_run(Sketch *sketch, int index, int value) noexcept nogil:
     cdef unsigned char *before = pos
     cdef unsigned char *made = runs
     cdef unsigned char *behind
-    cdef int first = 0, growth
+    cdef int first = 0
+    cdef int growth
     while first + _run_length(pos) <= index:
         first += _run_length(pos)
         before = pos
@@ -160,6 +164,8 @@ cdef void _join_runs(Sketch *sketch, unsigned char *pos) noexcept nogil:
     for _ in range(JOINED_RUNS):
         if pos >= last:
             break
+        # A run of values is one byte: its upper six bits are the flag and the value, and its lower
+        # two the length. So adding to the second run's byte lengthens that run.
         if (
             pos[0] & VALUES and pos[0] >> 2 == pos[1] >> 2
             and _run_length(pos) + _run_length(pos + 1) <= MAX_VALUE_RUN
@@ -201,7 +207,8 @@ cdef bytes _encode(const Sketch *sketch):
 
 cdef uint64_t _murmur(const unsigned char *pos, Py_ssize_t left) noexcept nogil:
     """Return the MurmurHash64A of `left` bytes. The calls of `memcpy` assume little-endian."""
-    cdef uint64_t state = SEED ^ <uint64_t>left * FACTOR, word
+    cdef uint64_t state = SEED ^ <uint64_t>left * FACTOR
+    cdef uint64_t word
     while left >= 8:
         memcpy(&word, pos, 8)
         word *= FACTOR

@@ -20,6 +20,7 @@ from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcmp, memcpy
 
+# `limits.NAME` is a C variable if constants.pxd declares it. Other names come from `eraft.limits`.
 cimport eraft._core.constants as limits
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.kv.key_index cimport may_be_paged, put_at, remove_at
@@ -63,7 +64,8 @@ cdef bytes _interned(bytes prefix, const Bulk *tail, bytes made=None):
     A recently used key is returned as the same object again. Python has cached its hash, and a dict
     finds it without comparing bytes.
     """
-    cdef Py_ssize_t tail_at = PyBytes_GET_SIZE(prefix), size = tail_at + tail.size
+    cdef Py_ssize_t tail_at = PyBytes_GET_SIZE(prefix)
+    cdef Py_ssize_t size = tail_at + tail.size
     cdef size_t index = read_big_endian(tail.data + 2, 4) % RECENT_KEYS  # by the key's CRC-32
     cdef bytes recent = <bytes>_recent_keys[index]
     if (
@@ -420,6 +422,7 @@ cdef class Key:
         if not pages.count_changes():
             return 0
         if pages.next_number:
+            # A group's first page needs a META row, which `eraft.shardkv.types.pages.use` writes.
             if not self._rows.has_pages:
                 raise SlowPath
             self._rows.new_pages += pages.next_number - pages.first_number
@@ -438,6 +441,7 @@ cdef class Key:
     cdef int _write_page(self, bytes row_key, bytes row) except -1:
         cdef uint64_t first_number = self._pages.first_number
         self._change(row_key, row)
+        # Shadow pages have their own count of bytes, so take back what `_change` has added for one.
         self._size_bytes -= self._rows.shadows.note(self._unwritten, row_key, row, first_number)
         return 0
 
@@ -535,6 +539,7 @@ cdef class Key:
         """Put a row into the overlay, None to delete it, and add the change to the digest."""
         cdef Py_ssize_t size = PyBytes_GET_SIZE(row) if row is not None else 0
         cdef Py_ssize_t pending = len(self._unwritten)
+        # A new row needs only this one lookup. The length of the dict tells whether it was new.
         cdef PyObject *old = PyDict_SetDefault(self._unwritten, row_key, row)
         if len(self._unwritten) != pending:
             self._size_bytes += PyBytes_GET_SIZE(row_key) + size

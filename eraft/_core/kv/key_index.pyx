@@ -44,6 +44,8 @@ cdef enum:
 cdef int _buckets = BUCKETS
 cdef unsigned char _part_of[TABLES * ERAFT_KEYTABLE_BUCKETS]
 cdef int _bucket_of[PARTS]
+# A `wanted` for `_live` that marks every bucket. A database's part is counted with it, because bits
+# of the CRC-32 stand in for the buckets there.
 cdef unsigned char _all_wanted[TABLES * ERAFT_KEYTABLE_BUCKETS]
 # A free list of pairs of tables. Each write set makes a short-lived index, which needs a new pair
 # for nearly every key.
@@ -64,7 +66,8 @@ memset(_all_wanted, 1, sizeof(_all_wanted))
 
 
 cdef inline bint _precedes(bytes key, bytes other) noexcept:
-    cdef Py_ssize_t size = PyBytes_GET_SIZE(key), other_size = PyBytes_GET_SIZE(other)
+    cdef Py_ssize_t size = PyBytes_GET_SIZE(key)
+    cdef Py_ssize_t other_size = PyBytes_GET_SIZE(other)
     cdef int order = memcmp(
         PyBytes_AS_STRING(key), PyBytes_AS_STRING(other), <size_t>min(size, other_size)
     )
@@ -150,7 +153,8 @@ cdef Py_ssize_t _live(
 cdef (Py_ssize_t, Py_ssize_t) _sizes(eraft_keytable **part) noexcept:
     """Return how many keys a part has, and how many of them have an expiry time."""
     cdef int i
-    cdef Py_ssize_t keys = 0, expiring = 0
+    cdef Py_ssize_t keys = 0
+    cdef Py_ssize_t expiring = 0
     if part != NULL:
         for i in range(TABLES):
             if part[i] != NULL:

@@ -12,6 +12,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
+# `limits.NAME` is a C variable if constants.pxd declares it. Other names come from `eraft.limits`.
 cimport eraft._core.constants as limits
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
@@ -132,7 +133,8 @@ cdef object _once(Key key, const Bulk *args, int count):
     cdef uint64_t token_ms = limits.TOKEN_MS
     cdef uint64_t expiry_ms = key.clock_ms + token_ms
     cdef uint64_t period = expiry_ms // token_ms
-    cdef int newest = period % 2, pos
+    cdef int newest = period % 2
+    cdef int pos
     cdef bytes row_key
     cdef uint32_t hashed
     cdef object reply
@@ -152,6 +154,7 @@ cdef object _once(Key key, const Bulk *args, int count):
         ):
             raise SlowPath
     reply = _execute_within(key, &args[5])
+    # The numbers select the only reply of the list, and RESP3.
     key._change(row_key, _token_row(expiry_ms, &args[3], encode([reply], 0, 1, 3, cached=True)))
     _bit(rows.token_filters[newest], hashed, True)
     return reply
@@ -176,6 +179,7 @@ cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
     cdef bint is_batch = wrapper == BATCH
     cdef object reply
     if key.begun is not None:
+        # The third item is the progress of the next inner command, which resumes in the same way.
         offset, replies, key.begun = key.begun
         pos += offset
     if replies is None and key.answers:
@@ -209,6 +213,7 @@ cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
             if is_batch and key.signalled and not serve(key):
                 raise SlowPath
     except SlowPath:
+        # If nothing has been executed, `begun` stays None, and Python starts from the beginning.
         if pos > commands.data or key.begun is not None:
             key.begun = pos - commands.data, replies, key.begun
         raise
@@ -259,7 +264,8 @@ cdef object _batch(Key key, const Bulk *args, int count):
         raise SlowPath
     # The id is the front's node and a sequence number. That node's row has the number of its last
     # batch, followed by the replies to that batch.
-    row_key, sequence = _named_key(key, BATCHES, &node), args[2].data[NODE_BYTES:args[2].size]
+    row_key = _named_key(key, BATCHES, &node)
+    sequence = args[2].data[NODE_BYTES:args[2].size]
     row = key._unwritten.get(row_key) or key._rows.get(row_key)
     # The row begins with the number, so this finds a batch that is no newer than the last one.
     if row is None or row >= sequence:

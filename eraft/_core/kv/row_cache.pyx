@@ -85,7 +85,8 @@ cdef class RowCache:
         cdef Segment *segment
         cdef uint32_t i
         while self._oldest != NULL:
-            segment, self._oldest = self._oldest, self._oldest.newer
+            segment = self._oldest
+            self._oldest = segment.newer
             free(segment)
         if self._tables != NULL:
             for i in range(self._table_count):
@@ -117,7 +118,8 @@ cdef class RowCache:
         cdef uint64_t hash = <uint64_t>PyObject_Hash(key)
         cdef Py_ssize_t key_bytes = len(key)
         cdef Py_ssize_t row_bytes = -1 if row is None else PyBytes_GET_SIZE(row)
-        cdef Py_ssize_t kept_bytes = max(row_bytes, 0), size
+        cdef Py_ssize_t kept_bytes = max(row_bytes, 0)
+        cdef Py_ssize_t size
         cdef Record *record = self._at(hash)
         cdef Segment *newest = self._newest
         if row_bytes > _large_row:
@@ -152,6 +154,7 @@ cdef class RowCache:
         for at, (key, row) in enumerate(rows.items()):
             if at % PREFETCHED == 0:
                 self.prefetch(keys[at:at + PREFETCHED])
+            # Rows that are only written stay out, so that a follower needs no memory for them.
             if self._find(key, &record):
                 self.put(key, row)
 

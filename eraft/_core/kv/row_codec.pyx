@@ -195,7 +195,8 @@ cdef SortedRow *_sort(SortedRow *rows, SortedRow *spare, Py_ssize_t count) noexc
     A radix sort of the first 8 bytes, in which nearly all keys differ, leaves little to compare.
     """
     cdef uint64_t differing = 0
-    cdef Py_ssize_t i, first = 0
+    cdef Py_ssize_t i
+    cdef Py_ssize_t first = 0
     cdef int shift
     for i in range(count):
         differing |= rows[i].start[0] ^ rows[0].start[0]
@@ -212,7 +213,10 @@ cdef SortedRow *_sort(SortedRow *rows, SortedRow *spare, Py_ssize_t count) noexc
 
 
 def sorted_rows(dict rows not None, bytes start not None=b"", bytes end=None):
-    cdef Py_ssize_t pos = 0, count = 0, i
+    cdef Py_ssize_t pos = 0
+    cdef Py_ssize_t count = 0
+    cdef Py_ssize_t i
+    # The array has twice the room, because `_sort` needs a spare one behind the rows.
     cdef SortedRow *found = <SortedRow *>PyMem_Malloc(2 * <size_t>len(rows) * sizeof(SortedRow))
     cdef SortedRow *ordered
     cdef const unsigned char *first = <const unsigned char *>PyBytes_AS_STRING(start)

@@ -33,10 +33,12 @@ cdef enum:
 
 
 def take(scan, Py_ssize_t max_rows, Py_ssize_t max_bytes):
-    cdef list keys = [], rows = []
+    cdef list keys = []
+    cdef list rows = []
     cdef bytes key, row
     cdef Py_ssize_t size_bytes = 0
     for key, row in scan:
+        # A scan that has to pause yields the key at which it stands, without a row.
         if row is None:
             return keys, rows, size_bytes, key
         keys.append(key)
@@ -48,7 +50,8 @@ def take(scan, Py_ssize_t max_rows, Py_ssize_t max_bytes):
 
 
 def headers(list rows not None):
-    cdef list flags = [], expiries_ms = []
+    cdef list flags = []
+    cdef list expiries_ms = []
     cdef bytes row
     cdef const unsigned char *header
     for row in rows:
@@ -67,7 +70,8 @@ def note_lengths(
 ):
     cdef bytes key, row
     cdef const unsigned char *name
-    cdef Py_ssize_t at = len(prefix), items, floor
+    cdef Py_ssize_t at = len(prefix)
+    cdef Py_ssize_t items, floor
     # -1 stands for all buckets without floors of their own. The twin explains floors.
     cdef list others = floors.get(-1)
     cdef bint has_floor[TYPES]
@@ -106,7 +110,8 @@ def note_matches(
 ):
     cdef bytes key, row
     cdef tuple pattern
-    cdef list of_type, by_type = [[] for _ in range(TYPES + 1)]
+    cdef list of_type
+    cdef list by_type = [[] for _ in range(TYPES + 1)]
     cdef Py_ssize_t at = len(prefix)
     # The twin's `Pattern` names the five fields of a pattern.
     for pattern in patterns:
@@ -125,7 +130,8 @@ def note_matches(
 
 
 cdef inline bint _has_text(bytes key, bytes text, bint anywhere) noexcept:
-    cdef Py_ssize_t size = PyBytes_GET_SIZE(text), before = PyBytes_GET_SIZE(key) - size
+    cdef Py_ssize_t size = PyBytes_GET_SIZE(text)
+    cdef Py_ssize_t before = PyBytes_GET_SIZE(key) - size
     cdef const char *name = PyBytes_AS_STRING(key)
     if before < 0:
         return False

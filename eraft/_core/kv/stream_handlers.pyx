@@ -6,12 +6,16 @@ Other forms of these commands go to `run_declared`.
 One `tree` holds a whole stream. The first byte of an item's name is its section: `c` for consumers,
 `g` for groups, `o` and `p` for pending entries, and `x` for entries. `eraft.shardkv.types.streams`
 has the format. In this file, a group is a consumer group.
+
+A tree keeps its changes to itself until `Key.store`. So a handler may still raise `SlowPath` after
+it has changed the tree.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, INT64_MAX, UINT64_MAX, int64_t, uint64_t
 from libc.string cimport memchr, memcmp, memcpy
 
+# `limits.NAME` is a C variable if constants.pxd declares it. Other names come from `eraft.limits`.
 cimport eraft._core.constants as limits
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
@@ -49,12 +53,14 @@ cdef struct Text:
     Bulk bulk
     unsigned char[TEXT_BYTES] data
 
-cdef Bulk _entries = Bulk(b"x", 1), _nothing = Bulk(b"", 0)
+cdef Bulk _entries = Bulk(b"x", 1)
+cdef Bulk _nothing = Bulk(b"", 0)
 cdef unsigned char _name_bytes = limits.CONSUMER_NAME_BYTES
 cdef uint64_t MAX_READ = 1ULL << 62  # counts of entries below this are valid, and cannot overflow
 cdef uint64_t UNKNOWN = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
 cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
-cdef int _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
+cdef int _redis_7_4 = features.REDIS_7_4
+cdef int _streams_7_4 = features.STREAMS_7_4
 
 
 cdef bytes _array(const Bulk *args, int count):
@@ -70,7 +76,9 @@ cdef bytes _array(const Bulk *args, int count):
 
 cdef bytes _id_text(uint64_t time_ms, uint64_t sequence):
     cdef unsigned char[2 * ERAFT_LINE_BYTES] line
-    cdef unsigned char *end = eraft_write_number(line, b":", time_ms, False) - 2  # no line's end
+    # Each number is written as a line of RESP, whose first byte is given. The "-" overwrites the
+    # end of the first line, and the result leaves out the ":".
+    cdef unsigned char *end = eraft_write_number(line, b":", time_ms, False) - 2
     end = eraft_write_number(end, b"-", sequence, False) - 2
     return PyBytes_FromStringAndSize(<const char *>line + 1, end - line - 1)
 
@@ -86,7 +94,8 @@ cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     Entries go in blocks, whose length depends on the size of the stream's last entry. `last` is the
     value of that entry, or None to look it up. A `wanted` of INT64_MAX means no limit.
     """
-    cdef int64_t first, excess, block = limits.TRIM_SLACK
+    cdef int64_t first, excess
+    cdef int64_t block = limits.TRIM_SLACK
     cdef uint64_t added
     if wanted == INT64_MAX or <int64_t>tree.count() <= wanted:
         return 0
@@ -113,11 +122,14 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(STREAM)
     cdef unsigned char[STREAM_STATE] state
     cdef unsigned char[1 + ID_BYTES] stored
-    cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES), value
-    cdef bytes old = tree.state or bytes(STREAM_STATE), fields
+    cdef Bulk name = Bulk(&stored[0], 1 + ID_BYTES)
+    cdef Bulk value
+    cdef bytes old = tree.state or bytes(STREAM_STATE)
+    cdef bytes fields
     cdef uint64_t time_ms, sequence
     cdef int id_at = 5 if count > 5 and _is_approximate(args + 2) else 2
-    cdef int64_t wanted = read_integer(&args[4]) if id_at > 2 else INT64_MAX, trimmed
+    cdef int64_t wanted = read_integer(&args[4]) if id_at > 2 else INT64_MAX
+    cdef int64_t trimmed
     if (
         not is_word(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
         or PyBytes_GET_SIZE(old) != STREAM_STATE or wanted <= 0
@@ -127,7 +139,8 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     time_ms, sequence = read_big_endian(state, 8), read_big_endian(state + 8, 8)
     if sequence == UINT64_MAX:
         raise SlowPath
-    time_ms, sequence = max(key.clock_ms, time_ms), 0 if key.clock_ms > time_ms else sequence + 1
+    sequence = 0 if key.clock_ms > time_ms else sequence + 1
+    time_ms = max(key.clock_ms, time_ms)
     write_big_endian(state, time_ms, 8)
     write_big_endian(state + 8, sequence, 8)
     write_big_endian(state + ADDED_AT, read_big_endian(state + ADDED_AT, 8) + 1, 8)
@@ -150,7 +163,8 @@ register(b"XADD", 5, MAX_ARGS, _xadd)
 
 cdef object _xtrim(Key key, const Bulk *args, int count):
     """Handle only a `MAXLEN ~`."""
-    cdef int64_t wanted = read_integer(&args[4]) if _is_approximate(args + 2) else 0, trimmed
+    cdef int64_t wanted = read_integer(&args[4]) if _is_approximate(args + 2) else 0
+    cdef int64_t trimmed
     cdef Tree tree
     if wanted <= 0:
         return run_declared(key, args, count)
@@ -171,7 +185,8 @@ cdef inline uint64_t _number(bytes data, Py_ssize_t at) noexcept:
 
 
 cdef inline void _begin(Text *text, unsigned char section) noexcept:
-    text.data[0], text.bulk = section, Bulk(&text.data[0], 1)
+    text.data[0] = section
+    text.bulk = Bulk(&text.data[0], 1)
 
 
 cdef inline const Bulk *_add(Text *text, const unsigned char *data, Py_ssize_t size) noexcept:
@@ -217,7 +232,8 @@ cdef list _fields(bytes array):
     cdef Bulk given = bulk_of(array)
     cdef const unsigned char *end = given.data + given.size
     cdef const unsigned char *pos = NULL
-    cdef int64_t left = 0, size = 0
+    cdef int64_t left = 0
+    cdef int64_t size = 0
     cdef list fields = []
     if given.size:
         pos = eraft_read_length(given.data + 1, end, &left)
@@ -284,6 +300,7 @@ cdef int64_t _rank_behind(Tree tree, bytes position) except -1:
     cdef Text name
     _begin(&name, b"x")
     _add(&name, _at(position, 0), ID_BYTES)
+    # With a zero byte appended, the name sorts behind the entry with that id, and before the next.
     return <int64_t>tree.rank_below(_add(&name, b"\0", 1))
 
 
@@ -300,10 +317,15 @@ cdef uint64_t _read_after(
 
     `last_id` is the id of the last of them. No entry between them may have been deleted.
     """
-    cdef uint64_t read = _number(position, ID_BYTES), added = _number(tree.state, ADDED_AT)
-    cdef uint64_t left = tree.count() - <uint64_t>rank, from_first = added - left + count
+    cdef uint64_t read = _number(position, ID_BYTES)
+    cdef uint64_t added = _number(tree.state, ADDED_AT)
+    cdef uint64_t left = tree.count() - <uint64_t>rank
+    cdef uint64_t from_first = added - left + count
     if not left <= added < MAX_READ:
         raise SlowPath
+    # The caller has ruled out a highest deleted id above the group's position, so here it is below
+    # or equal. If it is equal, `ConsumerGroup._has_gap` assumes a gap, by the rule of Redis 7.4.
+    # The count is then lost, until the group reaches the stream's last id.
     if read != UNKNOWN and memcmp(_at(tree.state, DELETED_AT), _at(position, 0), ID_BYTES):
         read += count
     else:
@@ -344,7 +366,8 @@ cdef bint _was_just_seen(Key key, bytes consumer) noexcept:
 
 cdef object _xreadgroup(Key key, const Bulk *args, int count):
     """Handle only a read of a few new entries of one stream, with none deleted among them."""
-    cdef int64_t wanted = _count_of_new(args, count), rank
+    cdef int64_t wanted = _count_of_new(args, count)
+    cdef int64_t rank
     # From this protocol version on, groups and consumers behave as in Redis 7.4.
     cdef bint is_as_in_7_4 = key._rows.protocol >= _streams_7_4
     cdef uint64_t read
@@ -355,9 +378,12 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     cdef Bulk seen = Bulk(&now[0], TIME_BYTES)
     cdef Text of_consumer
     cdef bytes position, name, value
-    cdef list items, entries = []
+    cdef list items
+    cdef list entries = []
     cdef Tree tree
     key.move(&args[count - 2])
+    # The reply names the key, which needs the `tag`. It also has values, which a negative
+    # `reply_bytes` forbids, as within an idempotent request.
     if not (wanted and key.owned) or key.tag is None or key.reply_bytes < 0:
         return run_declared(key, args, count)
     _consumer_name(&of_consumer, group, consumer)
@@ -369,15 +395,16 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     if not wanted and is_as_in_7_4:
         if not _was_just_seen(key, tree.lookup(&of_consumer.bulk)):
             return run_declared(key, args, count)
-        key.write_pages()
+        key.write_pages()  # no page has changed, so this only counts the work of the read
         return NO_ARRAY
+    # A deleted id above the group's position may lie among the entries that are to be delivered.
     if (
         not 0 < wanted <= DELIVERED or (read >= MAX_READ and not (is_as_in_7_4 and read == UNKNOWN))
         or memcmp(_at(tree.state, DELETED_AT), _at(position, 0), ID_BYTES) > 0
     ):
         return run_declared(key, args, count)
     items = tree.items(rank, wanted)
-    while len(items) < wanted:
+    while len(items) < wanted:  # `items` stops early, as at the end of a leaf
         items += tree.items(rank + len(items), wanted - len(items))
     entry_id = _id_in(items[wanted - 1][0])
     read = _read_after(tree, position, rank, wanted, entry_id) if is_as_in_7_4 else read + wanted
@@ -416,7 +443,8 @@ cdef object _xack(Key key, const Bulk *args, int count):
     cdef Text name
     cdef bytes pending
     cdef Bulk consumer
-    cdef int i, removed = 0
+    cdef int i
+    cdef int removed = 0
     for i in range(3, count):
         _parse_id(&args[i], entry_id)
         pending = tree.take(_pending_name(&name, &args[2], NULL, entry_id))

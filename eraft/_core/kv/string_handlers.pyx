@@ -227,6 +227,7 @@ register(b"GETEX", 2, 4, _getex)
 cdef object _append(Key key, const Bulk *args, int count):
     cdef bytes value
     cdef Bulk whole = args[2]
+    # The string may be a long one, which is stored as a tree of pieces.
     if may_be_paged(&key._pos):
         return run_declared(key, args, count)
     if key.find():
@@ -282,7 +283,8 @@ register(b"DECRBY", 3, 3, _decrby)
 
 
 cdef object _delete(Key key, const Bulk *args, int count):
-    cdef int i, found = 0
+    cdef int i
+    cdef int found = 0
     if count > 2 and key.index.cursor is not None:
         raise SlowPath  # the key index is incomplete, so `find` could raise after a deletion
     for i in range(1, count):

@@ -17,6 +17,7 @@ from cpython.long cimport PyLong_AsLong
 from libc.stdint cimport uint32_t, uint64_t
 from libc.string cimport memcmp
 
+# `limits.NAME` is a C variable if constants.pxd declares it. Other names come from `eraft.limits`.
 cimport eraft._core.constants as limits
 from eraft._core.kv.celery_messages cimport delivery_tag, is_task
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args, register
@@ -61,8 +62,10 @@ cdef enum:
 eraft_checksum_init()
 
 cdef bytes _sessions = b"\x14"  # `eraft.storage.rows.SESSIONS`
-cdef object _WAITING = State.WAITING, _FILLED = State.FILLED
-cdef object _UNNOTED = State.UNNOTED, _NOTED = State.NOTED
+cdef object _WAITING = State.WAITING
+cdef object _FILLED = State.FILLED
+cdef object _UNNOTED = State.UNNOTED
+cdef object _NOTED = State.NOTED
 cdef bytes _with_notes = b"1"  # `eraft.shardkv.tickets.notes.WITH_NOTES`
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
 cdef object _nothing = NO_ARRAY
@@ -98,7 +101,7 @@ cdef bint _holds(Key key, bytes row_key, condition) except -1:
     if condition.group is None:  # XREAD, which has no consumer group
         raise SlowPath
     holds = has_new_entry(key, condition.group)
-    key.write_pages()
+    key.write_pages()  # no page has changed, so this only counts the work of the read
     return holds
 
 
@@ -135,7 +138,10 @@ cdef int _change_row(Key key, Ticket ticket, bytes covered, bytes row) except -1
 
 
 cdef uint64_t _expiry_of_first(Key key, tuple row_keys) except? 0:
-    """Return the expiry time of the first of these keys that exists, or 0."""
+    """Return the expiry time of the first of these keys that exists, or 0.
+
+    A ticket records it. Call this before the pop, which may delete the key.
+    """
     for row_key in row_keys:
         _go_to(key, row_key)
         if key.find():
@@ -175,7 +181,8 @@ cdef object _execute(Key key, TicketIndex index, Call call):
 
 cdef int _settle(Key key, TicketIndex index, Ticket ticket, uint64_t expiry_ms, reply) except -1:
     """Store the reply in a ticket. A message of Celery makes it UNNOTED: it awaits its note."""
-    cdef bytes encoded = encode_cached(reply), tag
+    cdef bytes encoded = encode_cached(reply)
+    cdef bytes tag
     cdef object state = _FILLED
     if ticket.call.marks_key and (tag := delivery_tag(reply)) and key._rows.max_returns:
         ticket.delivery_tag = tag
@@ -230,7 +237,8 @@ cdef int _take_notes(Key key, TicketIndex index) except -1:
     Only the usual case is handled here: a note is for one ticket, whose queue is marked already.
     """
     cdef Ticket ticket
-    cdef list noted = key._rows.noted, tickets
+    cdef list noted = key._rows.noted
+    cdef list tickets
     while noted:
         tickets = noted[len(noted) - 1]
         ticket = tickets[0]
@@ -247,7 +255,8 @@ cdef int _take_notes(Key key, TicketIndex index) except -1:
 
 cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
     """Return the next ticket to serve, if any. Forget the signals of keys that have none."""
-    cdef Ticket oldest = None, first
+    cdef Ticket oldest = None
+    cdef Ticket first
     cdef Py_ssize_t looks = len(signalled)
     cdef bint is_ready
     cdef dict lines
@@ -314,6 +323,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
     _begin_step(key, conditions)
     if serial in index.of_fronts.get(front, ()):
         raise SlowPath
+    # A command that never waits, or that finds an element, fills its ticket at once.
     if not conditions or not (runs_first or _has_to_wait(key, index._awaited, conditions)):
         expiry_ms = _expiry_of_first(key, call.sources)
         reply = _execute(key, index, call)
@@ -370,7 +380,8 @@ cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
     cdef bytes row_key = key._prefix[:GENERATION_BYTES] + _sessions + head.data[:START_AT]
     cdef bytes row = key._unwritten.get(row_key) or key._rows.get(row_key)
     cdef const unsigned char *session
-    cdef uint64_t number = read_big_endian(head.data + NUMBER_AT, 8), evictions
+    cdef uint64_t number = read_big_endian(head.data + NUMBER_AT, 8)
+    cdef uint64_t evictions
     if row is None or len(row) != SESSION_BYTES:
         raise SlowPath
     # The row has four numbers of 8 bytes: the front's start, the number of its last message, the
@@ -396,15 +407,18 @@ cdef object _tickets(Key key, const Bulk *args, int count):
     """
     cdef TicketIndex index = key.tickets
     cdef const unsigned char *new = args[NEW].data
-    cdef Py_ssize_t issued = 0, at
+    cdef Py_ssize_t issued = 0
+    cdef Py_ssize_t at
     cdef uint64_t evictions
     cdef list calls, kept
     cdef tuple front
     if index is None or args[HEAD].size != HEAD_BYTES:
         raise SlowPath
+    # The head is no key, but it begins with the bucket as one does. That suffices for `owned`.
     key.move_to_row(&args[HEAD])
     if not key.owned:
         raise SlowPath
+    # The index knows a front by the pair of this bucket and the front's node.
     front = read_big_endian(args[HEAD].data, 2), read_big_endian(args[HEAD].data + NODE_AT, 8)
     calls = [index.read(it.data[:it.size]) for it in args[CALLS:count]]
     evictions = _advance_session(key, &args[HEAD])
@@ -425,7 +439,8 @@ cdef object _tickets(Key key, const Bulk *args, int count):
     except SlowPath:
         key.begun = issued, None, None  # Python repeats the deletions, which changes nothing
         raise
-    # The constructor of a named tuple is interpreted.
+    # The message is no repeat, so the count of evictions before it is the present one.
+    # `tuple.__new__` avoids the constructor of the named tuple, which is interpreted.
     return tuple.__new__(Answer, (evictions, kept, evictions)) if key.answers else None
 
 register(b"_TICKETS", CALLS, MAX_ARGS, _tickets, keyed=False)

@@ -16,6 +16,7 @@ from cpython.ref cimport Py_INCREF, Py_XDECREF, PyObject
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy, memmove
 
+# `limits.NAME` is a C variable if constants.pxd declares it. Other names come from `eraft.limits`.
 cimport eraft._core.constants as limits
 from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, text_of, write_big_endian
@@ -65,7 +66,8 @@ cdef bytes _empty_page = bytes(PAGE_HEAD)
 cdef list _recent_keys = [bytes(PREFIX + 8)] * RECENT_KEYS
 # A compiled handler reads a value above `_small_bytes` only if the command's total work stays
 # within `_handled_bytes`.
-cdef Py_ssize_t _small_bytes = limits.CACHED_ROW_BYTES, _handled_bytes = limits.LARGE_READ_BYTES
+cdef Py_ssize_t _small_bytes = limits.CACHED_ROW_BYTES
+cdef Py_ssize_t _handled_bytes = limits.LARGE_READ_BYTES
 cdef Bulk _no_name = Bulk(b"", 0)
 
 
@@ -307,6 +309,8 @@ cdef class Tree:
     cdef bint is_paged(self) noexcept:
         cdef Cursor at
         rewind(&at, self.page)
+        # A root that is a leaf has other rows only for long values. With `largest_bytes` at 0 it
+        # has none of those, which saves the search.
         while not at.is_child and self.largest_bytes and advance(&at):
             if at.is_long:
                 return True
@@ -317,7 +321,8 @@ cdef class Tree:
 
     cdef bytes encoded(self, Py_ssize_t gap_bytes):
         """Return the root behind a gap, in which the caller writes the header of its row."""
-        cdef Py_ssize_t state_size = len(self.state), page_size = self.page.size
+        cdef Py_ssize_t state_size = len(self.state)
+        cdef Py_ssize_t page_size = self.page.size
         cdef bytes root
         cdef unsigned char *pos
         if state_size > 255:
@@ -365,6 +370,7 @@ cdef class Tree:
             if at.is_child:
                 child = self._child(&at, page.data[0])
                 found = max(found, self._largest_below(bulk_of(child)))
+                # `largest_bytes` is an upper bound, so no later child can have a larger value.
                 if found == self.largest_bytes:
                     break
             elif at.is_long:
@@ -401,6 +407,7 @@ cdef class Tree:
     cdef uint64_t rank_below(self, const Bulk *name) except? 0:
         cdef uint64_t before = 0
         cdef Bulk leaf
+        # `_holder` only keeps the bytes alive that `leaf` points into.
         cdef bytes _holder = _leaf_named(self, name, &leaf, &before)
         cdef Cursor at
         seek_name(&at, leaf, name, False)
@@ -423,15 +430,19 @@ cdef class Tree:
             page = bulk_of(holder)
         if page.data[0] or rest >= <uint64_t>length_of(page):
             raise self._pages.damaged("a page has fewer items than its parent says")
-        leaf[0], index[0] = page, <Py_ssize_t>rest
+        leaf[0] = page
+        index[0] = <Py_ssize_t>rest
         return holder
 
     cpdef list items(
         self, int64_t rank, int64_t count, bint backwards=False, bint long_values=True
     ):
-        cdef Py_ssize_t index = 0, size_bytes = 0, limit_bytes = limits.ROWS_FETCHED_BYTES
+        cdef Py_ssize_t index = 0
+        cdef Py_ssize_t size_bytes = 0
+        cdef Py_ssize_t limit_bytes = limits.ROWS_FETCHED_BYTES
         cdef Bulk leaf
-        cdef bytes _holder = self._leaf_of(rank, &leaf, &index), value
+        cdef bytes _holder = self._leaf_of(rank, &leaf, &index)
+        cdef bytes value
         cdef list found = []
         cdef Cursor at
         cdef bint exists = seek(&at, leaf, index)
@@ -451,7 +462,8 @@ cdef class Tree:
         cdef uint64_t signature = (
             <uint64_t>wanted.size << 32 | eraft_crc32(0, wanted.data, <size_t>wanted.size)
         )
-        cdef Py_ssize_t index = 0, first, last, found
+        cdef Py_ssize_t index = 0
+        cdef Py_ssize_t first, last, found
         cdef Bulk leaf
         cdef Cursor at
         while count > 0:
@@ -476,7 +488,8 @@ cdef class Tree:
     # Writing one item
 
     def put(self, bytes name not None, bytes value not None):
-        cdef Bulk given_name = bulk_of(name), given_value = bulk_of(value)
+        cdef Bulk given_name = bulk_of(name)
+        cdef Bulk given_value = bulk_of(value)
         return self.change(&given_name, &given_value) != 0
 
     def remove(self, bytes name not None):
@@ -526,6 +539,7 @@ cdef class Tree:
             self.changed |= change.is_done
             return 0
         if change.value != NULL and self._is_too_large(page):
+            # Only a root leaf may be unordered, so it is sorted before its first split.
             if self._unordered and data_of(page)[0] == 0:
                 page = encode_page(0, sorted(decode_page(page)[1]))
                 change.edge = NEITHER
@@ -589,7 +603,10 @@ cdef class Tree:
             found = seek_name(&at, page, name, self._unordered and page.data == self.page.data)
             if found and not change.replaces:
                 return None
-        end, number = at.next if found else at.start, number_of(&at) if found and at.is_long else 0
+        # The change replaces the bytes from `at.start` to `end`, which are none for a new item.
+        end = at.next if found else at.start
+        # An old long value has a row with this number, which is reused or deleted below.
+        number = number_of(&at) if found and at.is_long else 0
         change.growth = (change.value != NULL) - found
         change.is_done = found or change.value != NULL
         if found and change.takes:
@@ -638,7 +655,8 @@ cdef class Tree:
         one.
         """
         cdef bytes first, second, children
-        cdef Bulk before = _no_name, separator
+        cdef Bulk before = _no_name
+        cdef Bulk separator
         cdef unsigned char *pos
         cdef Cursor at
         rewind(&at, page)
@@ -659,6 +677,7 @@ cdef class Tree:
         if at.is_child:
             second = first_unnamed(second)
         else:
+            # The shortest prefix that sorts above the name before it suffices for the parent.
             separator.size = min(shared_size(&before, &separator) + 1, separator.size)
         number = number or self._pages._allocate()
         self._pages.write(number, first)
@@ -709,12 +728,14 @@ cdef class Tree:
         cdef const unsigned char *begin = NULL
         cdef int64_t first, below
         cdef Py_ssize_t removed = 0
-        cdef bytes kept = b"", old, child, made
+        cdef bytes kept = b""
+        cdef bytes old, child, made
         cdef list dropped = None
         cdef Cursor at
         first = <int64_t>skip_ranks(&at, page, <uint64_t>max(start, 0))
         while advance(&at) and first < end:
             below = <int64_t>(count_below(&at) & 0xFFFFFFFFFFFFULL) if height else 1
+            # From here on, `first` is the rank behind this item, which begins at `first - below`.
             first += below
             if first <= start:
                 continue
@@ -785,7 +806,8 @@ cdef class _Removal:
 
 cdef bytes _without_names(Tree tree, Bulk page, _Removal removal, Py_ssize_t end):
     """Return a page without the next names, up to the index `end`; None if it has none of them."""
-    cdef bytes made = None, changed
+    cdef bytes made = None
+    cdef bytes changed
     while removal.done < end:
         if page.data[0]:
             changed = _without_names_of_child(tree, page, removal, end)

@@ -65,6 +65,7 @@ cdef bint are_unchanged(Key key, const Bulk *watched) except -1:
     if read_integer(&array[0]) != key.epoch_of(key._named_bucket):
         return False
     for i in range(1, count, 2):
+        # A key that was missing at the WATCH has a negative version, and is left to Python.
         if not 0 < read_integer(&array[i + 1]) == _version(key, &array[i]):
             return False
     return True
