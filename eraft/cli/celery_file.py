@@ -16,7 +16,14 @@ FILE: Final = Path(__file__).with_name("for_celery") / "eraft_celery.py"
 
 
 def add_parser(commands: Commands) -> None:
-    add_command(commands, "celery-file", run, "print a file for Celery", TEXT, EXAMPLES)
+    add_command(
+        commands,
+        "celery-file",
+        run,
+        "print a Python file that makes Celery rerun the tasks of dead workers",
+        TEXT,
+        EXAMPLES,
+    )
 
 
 def run(_: argparse.Namespace) -> int:

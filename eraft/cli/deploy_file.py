@@ -21,7 +21,7 @@ _FILES: Final = Path(__file__).with_name("deploy_files")
 
 
 def add_parser(commands: Commands) -> None:
-    summary = "print a systemd unit, the balancer's file or the alerts"
+    summary = "print a file for systemd, HAProxy, Prometheus or Grafana"
     parser = add_command(commands, "deploy-file", run, summary, TEXT, EXAMPLES)
     names = sorted(it.name for it in _FILES.iterdir())
     parser.add_argument("name", choices=names, metavar="NAME", help=", ".join(names))

@@ -10,7 +10,14 @@ EXAMPLES = "  eraft sidekiq-fetch > sidekiq_fetch.rb"
 
 
 def add_parser(commands: Commands) -> None:
-    add_command(commands, "sidekiq-fetch", run, "print a fetch class for Sidekiq", TEXT, EXAMPLES)
+    add_command(
+        commands,
+        "sidekiq-fetch",
+        run,
+        "print a Ruby file with which a crashed Sidekiq worker loses no job",
+        TEXT,
+        EXAMPLES,
+    )
 
 
 def run(_: argparse.Namespace) -> int:

@@ -134,7 +134,8 @@ class ClusterSettings:
         Redeliver.BLOCKING,
         b"redeliver",
         features.TICKETS,
-        "pops whose [elements return](../guarantees/jobs.md) if the reply may not have been sent",
+        "which pops [put their element back](../guarantees/jobs.md#choose-redeliver) if the"
+        " reply may not have reached the client",
         formerly=Redeliver.NEVER,  # earlier releases have promised one delivery at most
         lacking=b"redeliveries",
         logged_as="pops",
@@ -143,7 +144,8 @@ class ClusterSettings:
         False,
         b"lease-reads",
         features.LEASES,
-        "let leaders answer reads by their [leases](protocol.md#lease-reads)",
+        "let a leader answer reads without asking a majority while it holds a"
+        " [lease](protocol.md#lease-reads)",
         lacking=b"lease reads",
         logged_as="enabled",
     )
@@ -151,7 +153,8 @@ class ClusterSettings:
         "",
         b"watched-queues",
         features.WATCHED_QUEUES,
-        "[named queues](queues.md#named-queues) and their greatest ages",
+        "the [queues that you have named](queues.md#named-queues) for monitoring, each with"
+        " the max age of its jobs; `eraft queues watch` sets this",
         takes=watched.read,
         lacking=b"named queues",
     )
@@ -159,8 +162,9 @@ class ClusterSettings:
         "",
         b"leader-zones",
         features.LEADER_ZONES,
-        "[zones](../deploy/zones.md) that are preferred for leaders and for Sentinel's master,"
-        " as in `east,west`, or with a second choice `east/west`",
+        "the [zones](../deploy/zones.md) that are preferred for leaders and for Sentinel's"
+        " master; `east,west` prefers both equally, and `east/west` takes west only while"
+        " east cannot lead",
         takes=zone_choices.read,
         lacking=b"preferred zones",
     )
@@ -183,8 +187,9 @@ class ClusterSettings:
         "",
         b"cache-databases",
         features.CACHES,
-        "caches that [spare what may be a job](../operate/caches.md#the-setting-cache-databases),"
-        " as in `1=2gb`; prefer `database-sizes`",
+        "an [older way](../operate/caches.md#the-setting-cache-databases) to make databases"
+        " caches, as in `1=2gb`; such a cache evicts no key that may belong to a job queue;"
+        " prefer `database-sizes`",
         takes=sizes.read_caches,
         lacking=b"cache databases",
     )
@@ -192,8 +197,8 @@ class ClusterSettings:
         10,
         b"max-returns",
         features.COUNTED_RETURNS,
-        "how often a job that its workers fail to take returns, before it is"
-        " [set aside](../guarantees/jobs.md#jobs-that-are-set-aside)",
+        "how many times a job returns to its queue because workers fail to take it; at the"
+        " next failure, it is [set aside](../guarantees/jobs.md#jobs-that-are-set-aside)",
         takes=number(1, 1_000_000_000),
         lacking=b"counted returns",
     )

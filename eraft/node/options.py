@@ -154,7 +154,8 @@ class NodeOptions:
     )
     peers_at: str = _setting(
         "",
-        "fallback peer addresses of nodes or machines, for when all addresses have changed",
+        "peer addresses to try if other nodes or machines do not answer at their known ones,"
+        " as after all addresses have changed",
         "ID=H:P,...",
     )
     loopback: bool = _setting(False, "also open the client, admin and HTTP ports on 127.0.0.1")
@@ -172,28 +173,41 @@ class NodeOptions:
         "GROUP:INDEX:NUMBER,...",
     )
     sentinel: str = _setting("", "address at which the node acts only as a Redis Sentinel", "H:P")
-    sentinel_replica: str = _setting("", "address that Sentinel replies list as a replica", "H:P")
+    sentinel_replica: str = _setting(
+        "",
+        "address of a further client port that reports itself as a replica, for Sentinel"
+        " clients that read from replicas",
+        "H:P",
+    )
     advertise_sentinel: str = _setting("", "address to advertise in place of `sentinel`", "H:P")
     advertise_sentinel_replica: str = _setting(
         "", "address to advertise in place of `sentinel_replica`", "H:P"
     )
     patience_s: float = _setting(
         0.0,
-        "further seconds that clients wait in an outage, before an error or a closed connection",
+        "extra seconds for which the node lets commands wait during an outage, before it"
+        " answers with an error or closes the connection",
         (0, limits.PATIENCE_S),
     )
     io_thread: str = _setting(
         "auto",
-        "send replies in a second thread under load; auto follows ERAFT_IO_THREAD, or else needs"
-        " a spare CPU; always is for tests",
+        "whether a second thread sends the replies under load; auto takes the value of"
+        " ERAFT_IO_THREAD if that is set, and otherwise means on if each node has two CPUs;"
+        " always is for tests",
         "auto|on|off|always",
     )
     client_tls_cert: str = _setting(
-        "", "a certificate of any subject, which clients see in place of `tls_cert`", "FILE"
+        "",
+        "a certificate that the node shows to clients in place of `tls_cert`, such as one"
+        " from your company's CA",
+        "FILE",
     )
     client_tls_key: str = _setting("", "the private key for `client_tls_cert`", "FILE")
     client_tls_ca: str = _setting(
-        "", "the CA for `tls_client_certs`, in place of `tls_ca`; it admits no operator", "FILE"
+        "",
+        "the CA against which `tls_client_certs` checks clients, in place of `tls_ca`; its"
+        " certificates give no access as an operator",
+        "FILE",
     )
 
     @property

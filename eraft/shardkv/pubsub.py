@@ -52,7 +52,7 @@ CountReceivers: TypeAlias = Callable[[Scope, bytes], int]
 """Returns how many subscriptions match a channel."""
 
 _pubsub = CommandGroup("pubsub")
-_NO_TRANSACTION = "A transaction cannot contain it."
+_NO_TRANSACTION = "A transaction cannot contain these commands."
 
 
 @_pubsub.publish(

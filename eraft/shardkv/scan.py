@@ -356,7 +356,8 @@ def dbsize(space: Space) -> Slices:
     "3.0.0",
     "Counts the keys of a slot",
     flags="stale",
-    differs="It behaves like DBSIZE.",
+    differs="As with DBSIZE, the count is exact and cheap. After a start, the command waits until"
+    " the node has read its keys.",
 )
 def count_keys_in_slot(space: Space, slot: int) -> Slices:
     if not 0 <= slot < BUCKETS:
@@ -421,7 +422,8 @@ def _collect(space: Space, keys: Iterator[Slice], pattern: Pattern, limit: int |
     "Walks over the keys, a few at each call",
     flags="readonly",
     tips="nondeterministic_output request_policy:special",
-    differs=f"COUNT is at most {limits.SCAN_COUNT}. A cursor stays valid when the leader changes.",
+    differs=f"eraft lowers a COUNT above {limits.SCAN_COUNT} to that number. A cursor stays"
+    " valid when the leader changes.",
 )
 def scan(
     space: Space,
@@ -502,15 +504,16 @@ _FLUSH: dict[str, Any] = {
     "1.0.0",
     "Deletes all keys",
     **_FLUSH,
-    differs="It behaves like FLUSHALL.",
+    differs="In cluster mode, it does the same as FLUSHALL. eraft ignores ASYNC and SYNC.",
 )
 @server.keyspace(
     "FLUSHALL [ASYNC|SYNC]",
     "1.0.0",
     "Deletes all keys",
     **_FLUSH,
-    differs="eraft ignores ASYNC and SYNC. The command is atomic only within each group. If one"
-    " of several groups refuses it, the reply is `TIMEOUT outcome unknown`.",
+    differs="eraft ignores ASYNC and SYNC. The command is atomic only within each group. If"
+    " one of several groups refuses it, the others may already be empty, so the reply is"
+    " `TIMEOUT outcome unknown`.",
 )
 def flushall() -> list[bytes]:
     """Return what each group logs."""

@@ -55,24 +55,43 @@ at its URL.
 
 
 def add_parser(commands: Commands) -> None:
-    summary = "archive a cluster, and get a backup of any moment"
+    summary = "archive all writes, and extract a backup of any past moment"
     inner = add_operations(commands, "archive", summary, TEXT, EXAMPLES)
-    archiver = add_command(inner, "run", run, "copy a cluster to its archive", RUN_TEXT)
+    archiver = add_command(
+        inner, "run", run, "keep copying a cluster's writes to its archive", RUN_TEXT
+    )
     opening.add_url(archiver)
-    summary = "delete what only older moments need, such as 7d or 12h (default: keep everything)"
+    summary = (
+        "how far back moments stay restorable, such as 7d or 12h; older data is deleted"
+        " (default: keep everything)"
+    )
     add_value(archiver, "--keep", "DURATION", times.read_duration, summary)
-    summary = "take a base at least this often (default 1d)"
+    summary = "store a snapshot of each group, called a base, at least this often (default 1d)"
     add_value(archiver, "--base-every", "DURATION", times.read_duration, summary, default="1d")
-    summary = "where up to 1 GiB waits while the store is away (default: the temporary directory)"
+    summary = (
+        "the directory that buffers up to 1 GiB while the archive cannot be reached (default:"
+        " the temporary directory)"
+    )
     add_path(archiver, "--spool", "DIR", summary)
-    summary = "go on behind object N with a copy of the cluster; the refusal names N"
+    summary = (
+        "let a cluster that was copied from the archived one continue the archive; without"
+        " this flag, the command refuses such a copy and tells you N"
+    )
     add_count(archiver, "--take-over", summary)
     add_nodes(archiver)
     check_commands.add_status(inner)
     log_command.add_parser(inner)
     extract_command.add_parser(inner)
     check_commands.add_verify(inner)
-    add_nodes(add_command(inner, "forget", forget, "stop the warnings of an archive", FORGET_TEXT))
+    add_nodes(
+        add_command(
+            inner,
+            "forget",
+            forget,
+            "tell the nodes that archiving has ended, so that they stop warning",
+            FORGET_TEXT,
+        )
+    )
 
 
 def run(args: argparse.Namespace) -> int:

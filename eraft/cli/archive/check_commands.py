@@ -37,16 +37,24 @@ _T = TypeVar("_T")
 
 
 def add_status(commands: Commands) -> None:
-    parser = add_command(commands, "status", status, "show the restorable moments", STATUS_TEXT)
+    parser = add_command(
+        commands, "status", status, "show which moments the archive can restore", STATUS_TEXT
+    )
     opening.add_url(parser)
     add_json(parser)
-    add_switch(parser, "--all", "look for missing objects in the whole archive")
+    add_switch(
+        parser, "--all", "look for missing files in the whole archive, not only in its recent part"
+    )
 
 
 def add_verify(commands: Commands) -> None:
     parser = add_command(commands, "verify", verify, "check the whole archive", VERIFY_TEXT)
     opening.add_url(parser)
-    add_switch(parser, "--replay", "also replay all entries")
+    add_switch(
+        parser,
+        "--replay",
+        "also replay each group's log, and compare the result with its next snapshot",
+    )
     opening.add_replay_flags(parser)
 
 

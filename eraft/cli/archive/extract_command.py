@@ -46,16 +46,32 @@ def add_parser(commands: Commands) -> None:
     opening.add_url(parser)
     add_path(parser, "directory", "DIR", "the new backup")
     moment = parser.add_mutually_exclusive_group(required=True)
-    add_value(moment, "--at", "TIME", opening.moment, "the moment")
-    summary = "the moment just before a command, as `eraft archive log` shows it"
+    add_value(moment, "--at", "TIME", opening.moment, "extract the data as it was at this time")
+    summary = (
+        "extract the data as it was just before the command at this position, which `eraft"
+        " archive log` shows"
+    )
     add_value(moment, "--before", "POSITION", opening.position, summary)
-    add_switch(moment, "--latest", "each group as far as it is archived")
-    summary = "which command --before means, if a recovery has used its position again"
+    add_switch(moment, "--latest", "extract the newest archived data of each group")
+    summary = (
+        "which command --before means, if two have the same position because `eraft recover`"
+        " has reused log indexes"
+    )
     add_value(parser, "--history", "N", partial(whole, what="the number of a history"), summary)
-    add_database(parser, "only this database, which needs no history of other groups")
-    add_switch(parser, "--allow-partial", "take a moment within a restore or an import too")
+    add_database(
+        parser, "extract only this database; gaps in the archive of other groups then do not matter"
+    )
+    add_switch(
+        parser,
+        "--allow-partial",
+        "accept a moment at which a restore or an import had loaded only a part of the data",
+    )
     opening.add_replay_flags(parser)
-    add_switch(parser, "--ignore-digests", "go on although the replay differs from the cluster")
+    add_switch(
+        parser,
+        "--ignore-digests",
+        "go on even if the replayed data does not match the checksums that the cluster had",
+    )
 
 
 def run(args: argparse.Namespace) -> int:

@@ -40,20 +40,27 @@ EXAMPLES = """
 
 def add_parser(operations: Commands) -> None:
     parser = add_command(
-        operations, "log", run, "find a write, and who has flushed", TEXT, EXAMPLES
+        operations,
+        "log",
+        run,
+        "list the archived writes, and the client that sent each flush",
+        TEXT,
+        EXAMPLES,
     )
     opening.add_url(parser)
     for flag, which in (("from", "first"), ("to", "last")):
-        summary = f"the {which} moment (default: that of the archive)"
+        summary = f"the {which} moment to list (default: the archive's {which} moment)"
         add_value(parser, f"--{flag}", "TIME", opening.moment, summary, dest=which)
-    add_database(parser, "only this database (default: all, and for --pushes 0)")
+    add_database(parser, "list only this database (default: all, or database 0 with --pushes)")
     parser.add_argument(
-        "--key", type=os.fsencode, help="only the writes that name this key, and flushes"
+        "--key",
+        type=os.fsencode,
+        help="list only the writes that name this key, and any FLUSHDB or FLUSHALL",
     )
     summary = "only this command; can be repeated. FLUSHDB also finds FLUSHALL"
     add_value(parser, "--command", "NAME", _command_name, summary, action="append", default=[])
     add_switch(parser, "--json", "print each write as a line of JSON")
-    summary = "print the pushes to this list as commands"
+    summary = "print the pushes to this list as commands for redis-cli, to queue those jobs again"
     add_value(parser, "--pushes", "KEY", os.fsencode, summary)
     opening.add_replay_flags(parser)
 

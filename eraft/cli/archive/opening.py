@@ -40,9 +40,15 @@ def add_url(parser: argparse.ArgumentParser) -> None:
 
 
 def add_replay_flags(parser: argparse.ArgumentParser) -> None:
-    summary = "where the replay keeps its data (default: the temporary directory)"
+    summary = (
+        "the directory for temporary data while the archived log is replayed (default: the"
+        " temporary directory)"
+    )
     add_path(parser, "--scratch", "DIR", summary)
-    summary = "a command of the setting skip_commands that the archiver has missed; can be repeated"
+    summary = (
+        "skip this command in the replay, if the nodes have skipped it by `skip_commands` and"
+        " the archiver did not learn of that; can be repeated"
+    )
     add_value(parser, "--skip", "POSITION", position, summary, action="append", default=[])
 
 

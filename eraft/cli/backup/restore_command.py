@@ -48,15 +48,29 @@ Reopen = Callable[[], Backup]
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
-    add_database(parser, "restore only this database, while the others serve")
-    add_database(parser, "restore that database under another number", "--into")
-    summary = "restore only the keys that match this pattern of KEYS, and keep all others"
+    add_database(parser, "restore only this database, while the others keep serving clients")
+    add_database(parser, "restore --database into the database with this number", "--into")
+    summary = "restore only the keys that match this glob-style pattern, and keep all other keys"
     add_value(parser, "--match", "GLOB", os.fsencode, summary)
-    add_switch(parser, "--replace", "first delete the database's keys, or those that match")
+    add_switch(
+        parser,
+        "--replace",
+        "before restoring, delete the existing keys that --database and --match select",
+    )
     ending = parser.add_mutually_exclusive_group()
-    add_switch(ending, "--dry-run", "only check, and count what is loaded and what is discarded")
+    add_switch(
+        ending,
+        "--dry-run",
+        "change nothing: run the checks, and count what would be loaded and what would be"
+        " discarded",
+    )
     add_switch(ending, "--abandon", "end an interrupted restore, and delete what it has loaded")
-    add_switch(parser, "--shift-ttls", "give each key the time to live that it had in the backup")
+    add_switch(
+        parser,
+        "--shift-ttls",
+        "give each key the TTL that it had when the backup was made, instead of its old"
+        " expiry time",
+    )
 
 
 def run(args: argparse.Namespace) -> int:

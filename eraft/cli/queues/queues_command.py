@@ -74,13 +74,25 @@ def add_parser(commands: Commands) -> None:
     show = add_command(operations, "show", show_command.run, "print the jobs of a queue", _SHOW)
     find = add_command(operations, "find", show_command.run, "find jobs by an id or a text", _FIND)
     requeue = add_command(
-        operations, "requeue", requeue_command.run, "put dead jobs back", _REQUEUE
+        operations,
+        "requeue",
+        requeue_command.run,
+        "put the jobs that eraft has set aside back into their queue",
+        _REQUEUE,
     )
-    watch = add_command(operations, "watch", _watch, "name a queue and its greatest age", _WATCH)
-    unwatch = add_command(operations, "unwatch", _watch, "take the name of a queue back")
+    watch = add_command(
+        operations,
+        "watch",
+        _watch,
+        "always monitor a queue, and set the max age of its jobs",
+        _WATCH,
+    )
+    unwatch = add_command(operations, "unwatch", _watch, "undo `watch` for a queue")
     for each in (show, find, requeue, watch, unwatch):
         add_value(each, "queue", "QUEUE", _word, "the name or key of the queue")
-        add_database(each, "its database (default: the only one that has such a queue, or else 0)")
+        add_database(
+            each, "the queue's database (default: the only one that has such a queue, or else 0)"
+        )
     add_value(find, "text", "TEXT", _word, "the text to search for")
     show.set_defaults(text=b"")
     summary = (
@@ -88,13 +100,20 @@ def add_parser(commands: Commands) -> None:
     )
     add_value(requeue, "id", "ID", _word, summary, nargs="?")
     for each in (show, find, requeue):
-        each.add_argument("--library", choices=[*LIBRARIES], help="if two have such a queue")
+        each.add_argument(
+            "--library",
+            choices=[*LIBRARIES],
+            help="the queue's job library, if several libraries have a queue of this name",
+        )
     for each, default in ((show, "waiting"), (find, "all")):
         summary = f"only jobs in this state (default: {default})"
         each.add_argument("--state", choices=[it.value for it in State], help=summary)
         summary = f"print at most so many jobs (default {limits.JOBS_SHOWN})"
         add_count(each, "--limit", summary, default=limits.JOBS_SHOWN)
-    summary = "such as 90s, 10m (default), 1h30m or 1d; `off` silences the queue's age and workers"
+    summary = (
+        "how long a job may wait before it counts as too old, such as 90s, 10m (default),"
+        " 1h30m or 1d; `off` turns off the queue's alerts for old jobs and missing workers"
+    )
     add_value(watch, "--max-age", "AGE", _age, summary, default=limits.QUEUE_MAX_AGE_S)
     # The metaserver's WATCH takes an age in seconds, OFF for no alerts, or NONE to remove the name.
     unwatch.set_defaults(max_age="NONE")

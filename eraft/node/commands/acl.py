@@ -40,7 +40,8 @@ _BAD_NAME: Final = resp.ReplyError(b"ERR Usernames can't contain spaces or null 
 _NO_NAME: Final = resp.ReplyError(b"ERR Usernames can't be empty")
 _OF_FILE: Final = {
     "flags": "admin",
-    "differs": "Only [`eraft dev`](dev.md#users) has a file of users. A cluster stores its users.",
+    "differs": "These commands work only in [`eraft dev`](dev.md#users), which can have an ACL"
+    " file. A cluster needs no such file, because it stores every change of its users itself.",
 }
 _BITS: Final = range(1, 4097)
 _BAD_BITS: Final = resp.ReplyError(

@@ -183,8 +183,9 @@ def describe(context: ServerContext, session: Session) -> bytes:
     "Lets the commands of all clients of a node wait",
     flags="admin",
     differs="The pause affects only this node, and lasts at most two hours. ALL pauses only"
-    " commands on keys, so CLIENT UNPAUSE still works. Scripts on keys wait like writes, except"
-    " for the `_RO` variants outside MULTI. Running commands finish, and keys still expire.",
+    " commands on keys, so CLIENT UNPAUSE still works. WRITE also pauses every script"
+    " that has keys, unless it is called by an `_RO` command outside MULTI. Running"
+    " commands finish, and keys still expire.",
 )
 def _pause(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
@@ -215,7 +216,8 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     "7.0.0",
     "Spares the connection when memory is scarce",
     flags="admin",
-    differs="The node still closes a connection that holds too much memory by itself.",
+    differs="The node does not close the connection to free memory for other clients. It"
+    " still closes the connection if that alone exceeds a [limit](limits.md#connections).",
 )
 def _no_evict(context: ServerContext, session: Session, args: Args) -> Any:
     mode = args[2].upper()

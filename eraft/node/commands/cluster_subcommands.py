@@ -73,8 +73,8 @@ def _info(context: ServerContext, session: Session, _args: Args) -> Any:
     "7.0.0",
     "Describes the connections to other nodes",
     tips="nondeterministic_output",
-    differs="The reply has one link to and one link from each node. Each link stands for two"
-    " connections.",
+    differs="The reply has one link to and one link from each other node. Each link stands"
+    " for two TCP connections: a main one, and one for bulk data.",
 )
 def _links(context: ServerContext, session: Session, _args: Args) -> Any:
     """Describe the connections with other nodes.
@@ -109,7 +109,8 @@ def _myid(context: ServerContext, session: Session, _args: Args) -> Any:
     "7.2.0",
     "Returns the id of the node's shard",
     tips="nondeterministic_output",
-    differs="A node can be in several groups. The reply is the id of its first group.",
+    differs="A node can have replicas of several groups, which are eraft's shards. The reply"
+    " stands for the group with the lowest id among them.",
 )
 def _myshardid(context: ServerContext, _session: Session, _args: Args) -> Any:
     name = f"{context.cluster_id} group {min(context.router.groups, default=0)}"

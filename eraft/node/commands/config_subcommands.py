@@ -69,12 +69,13 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     "2.0.0",
     "Changes settings of a node until it restarts",
     tips="request_policy:all_nodes response_policy:all_succeeded",
-    differs="`timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`, `slowlog-max-len`"
-    " and `tracking-table-max-keys` change on this node until it restarts."
-    " The [settings of the whole cluster](settings.md#settings-of-the-whole-cluster) survive"
-    " restarts. eraft accepts and ignores other settings that tools commonly set. It refuses a"
-    " value that would promise something it does not do, and says why. `appendonly yes` makes the"
-    " [temporary data of `eraft dev`](dev.md#data) permanent.",
+    differs="`timeout`, `maxclients`, `loglevel`, `slowlog-log-slower-than`,"
+    " `slowlog-max-len` and `tracking-table-max-keys` change on this node until it"
+    " restarts. The [settings of the whole"
+    " cluster](settings.md#settings-of-the-whole-cluster) survive restarts. eraft accepts"
+    " and ignores other settings that tools commonly set. But if a value asks for"
+    " behaviour that eraft does not have, eraft refuses the value, and says why."
+    " `appendonly yes` makes the [temporary data of `eraft dev`](dev.md#data) permanent.",
 )
 def _config_set(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) % 2:

@@ -99,7 +99,7 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
 @_connection.local(
     "ERAFT.STORED",
     "7.0.0",
-    "Shows this connection a standalone cluster as it is stored",
+    "Lets this connection see the keys of standalone mode under their stored names",
     flags="admin noscript loading stale",
     differs="Only eraft's tools need this command. It switches the connection to cluster mode,"
     " where the key `k` of database 3 is `{db3}k`.",

@@ -69,7 +69,8 @@ def _fcall(scripts: Scripts, args: Args) -> CachedFunction:
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="Loading the same library again succeeds.",
+    differs="Loading an identical library again succeeds, even without REPLACE. Cluster"
+    " clients send the command to every master, but all nodes share one set of libraries.",
 )
 def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     *options, source = args[2:]
@@ -92,7 +93,9 @@ def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="write noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="Deleting the same library twice may succeed.",
+    differs="Deleting a library again succeeds, as long as no other library was loaded or"
+    " deleted in between. Cluster clients send the command to every master, but all nodes"
+    " share one set of libraries.",
 )
 def _delete(context: ServerContext, _session: Session, args: Args) -> Any:
     return change(context, DeleteLibrary(args[2].decode("latin-1")), lambda _: resp.OK)
@@ -121,7 +124,7 @@ def _flush(context: ServerContext, _session: Session, args: Args) -> Any:
     flags="write denyoom noscript",
     tips=_ALL_SHARDS,
     protocol=features.FUNCTIONS,
-    differs="Restoring the same libraries again succeeds.",
+    differs="Restoring identical libraries again succeeds, as with FUNCTION LOAD.",
 )
 def _restore(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) > 4:
@@ -239,7 +242,8 @@ def _description(library: LibraryRecord, with_code: bool) -> dict[bytes, Any]:
     flags="noscript allow_busy",
     tips="nondeterministic_output request_policy:all_shards response_policy:special",
     protocol=features.FUNCTIONS,
-    differs="The reply shows only a function that runs on this node. It is never `BUSY`.",
+    differs="The reply shows a running function only if that function runs on this node. The"
+    " command never gets a `BUSY` error.",
 )
 def _stats(context: ServerContext, _session: Session, _args: Args) -> Any:
     libraries = context.authenticator.copy.libraries

@@ -21,9 +21,9 @@ _NO_HASH_TABLES: Final = {b"overhead.hashtable.main": 0, b"overhead.hashtable.ex
     "4.0.0",
     "Returns the node's use of memory",
     tips=_TIPS,
-    differs="`total.allocated` is the resident memory. Everything except the buffers of clients"
-    " and links counts as `dataset.bytes`, although the keys are on disk. There are no"
-    " `allocator` fields.",
+    differs="`total.allocated` is the node's resident memory. `dataset.bytes` is that memory"
+    " without the buffers for clients and for other nodes. It is not the size of the"
+    " keys, which are on disk. There are no `allocator` fields.",
 )
 def _stats(context: ServerContext, session: Session, _args: Args) -> Any:
     total_bytes = context.usage.memory_bytes

@@ -156,8 +156,8 @@ def _list_for_peer(context: ServerContext, args: Args) -> Slices:
     "5.0.0",
     "Ends the wait of a blocked connection",
     flags="admin",
-    differs="A BLMOVE or XREADGROUP that was just served still gets its reply, even if CLIENT"
-    " UNBLOCK returns 1.",
+    differs="eraft does not undo a BLMOVE or XREADGROUP that has just taken effect. So such a"
+    " command still gets its normal reply, even if CLIENT UNBLOCK returns 1.",
 )
 def _unblock(context: ServerContext, session: Session, args: Args) -> Any:
     reply = _unblock_here(context, args)

@@ -101,7 +101,8 @@ def replicas(context: ServerContext, session: Session) -> list[tuple[str, int]]:
     "Tells whether the node is a master, and of whom",
     flags="noscript loading stale fast",
     categories="admin dangerous",
-    differs="A node that leads any group is a master. Offsets are 0.",
+    differs="In cluster mode, a node is a master if it leads any group. The replication"
+    " offsets are 0.",
 )
 def _role(context: ServerContext, session: Session, _args: Args) -> Any:
     if session.port is Port.SENTINEL:
@@ -122,8 +123,9 @@ def _role(context: ServerContext, session: Session, _args: Args) -> Any:
     "Counts the replicas that have the connection's writes",
     flags="noscript",
     tips="request_policy:all_shards response_policy:agg_min",
-    differs="The reply comes at once, whatever the timeout. It counts the followers that are"
-    " certain to have synced every acknowledged write: 1 with 3 replicas, and 2 with 5.",
+    differs="The reply comes at once, whatever the timeout, because a majority has synced"
+    " each write before eraft acknowledges it. The reply is the number of followers in"
+    " such a majority: 1 with 3 replicas, and 2 with 5.",
 )
 def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     """Return the number of followers in the smallest quorum."""
@@ -145,8 +147,8 @@ def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     "Counts the nodes that have the connection's writes on disk",
     flags="noscript",
     tips="request_policy:all_shards response_policy:agg_min",
-    differs="The reply comes at once. The first number is 1, for the leader. The second is the"
-    " reply of WAIT.",
+    differs="The reply comes at once. The first number is 1, for the leader, or 0 while the"
+    " data of `eraft dev` is temporary. The second is the reply of WAIT.",
 )
 def _wait_aof(context: ServerContext, session: Session, args: Args) -> Any:
     if to_int(args[1]) not in (0, 1):

@@ -30,7 +30,8 @@ _scripting.container("SCRIPT", "2.6.0", "scripts")
 
 _ALL_NODES: Final = "request_policy:all_nodes response_policy:all_succeeded"
 KILLS: Final = (
-    "It stops both scripts and functions, even after they have written. They then have no effect."
+    "Either command stops a running script or function, even one that has already"
+    " written. eraft then drops those writes."
 )
 _NOT_BUSY: Final = resp.ReplyError(b"NOTBUSY No scripts in execution right now.")
 

@@ -67,7 +67,8 @@ def _master(context: ServerContext, session: Session, args: Args) -> Any:
     "SENTINEL MASTERS",
     "2.8.4",
     "Describes that node under each of its names",
-    differs="The names are `mymaster`, the name of the cluster, and those in `sentinel-names`.",
+    differs="The reply lists the same master under several names: `mymaster`, the name of the"
+    " cluster, and each name in the setting `sentinel-names`.",
 )
 def _masters(context: ServerContext, session: Session, _args: Args) -> Any:
     return [

@@ -45,7 +45,8 @@ def _time(context: ServerContext, _session: Session, _args: Args) -> Any:
     "1.0.0",
     "Shows each command of this node's clients from now on",
     flags="admin noscript loading stale",
-    differs="Commands appear [when this node admits them](notifications.md#monitor).",
+    differs="It shows only the commands of this node's clients. A command appears [when the"
+    " node accepts it](notifications.md#monitor), before it is executed.",
 )
 def _monitor(_context: ServerContext, session: Session, _args: Args) -> Any:
     was_monitor = session.monitor
@@ -120,15 +121,28 @@ def _summary(histogram: Histogram) -> str:
 
 
 @_latency.local(
-    "LATENCY RESET [event [event ...]]", "2.8.13", "Forgets nothing: see SLOWLOG", tips=_EACH
+    "LATENCY RESET [event [event ...]]",
+    "2.8.13",
+    "Does nothing, because eraft records no latency events; see SLOWLOG",
+    tips=_EACH,
 )
 def _latency_reset(_context: ServerContext, _session: Session, _args: Args) -> Any:
     """Return 0: eraft records no latency events, like a Redis whose threshold is 0."""
     return 0
 
 
-@_latency.local("LATENCY HISTORY event", "2.8.13", "Returns nothing: see SLOWLOG", tips=_ANY)
-@_latency.local("LATENCY LATEST", "2.8.13", "Returns nothing: see SLOWLOG", tips=_ANY)
+@_latency.local(
+    "LATENCY HISTORY event",
+    "2.8.13",
+    "Returns nothing, because eraft records no latency events; see SLOWLOG",
+    tips=_ANY,
+)
+@_latency.local(
+    "LATENCY LATEST",
+    "2.8.13",
+    "Returns nothing, because eraft records no latency events; see SLOWLOG",
+    tips=_ANY,
+)
 @_modules.local(
     "MODULE LIST",
     "4.0.0",

@@ -52,7 +52,8 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
 @_transaction.once(
     "ERAFT.ONCE key token [command [arg ...]]",
     "7.0.0",
-    "Executes a command only if its token is new",
+    "Executes a command only if eraft has not seen the token before, and otherwise"
+    " repeats the first reply",
     flags="noscript",
     use="RW access update",
     differs="Only eraft has this command. See [idempotent"
@@ -61,12 +62,14 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
 @_server.once(
     "ERAFT.REPLAY key expected next [count [arg ...]]",
     "7.0.0",
-    "Executes another server's writes once, while nothing expires",
+    "Executes a batch of writes that come from another server, as if no key had expired",
     flags="admin noscript",
     use="RW access update",
     protocol=features.REPLAY,
-    differs="Only eraft's tools need this command, to [follow a Redis](import-export.md) and to"
-    " [restore one database](backups.md).",
+    differs="The writes run only if `key` has the value `expected`, and `key` then gets the"
+    " value `next`. So a repeated call has no effect. Only eraft's tools need this"
+    " command, to [follow a Redis](import-export.md) and to [restore one"
+    " database](backups.md).",
 )
 def _once(_context: ServerContext, _session: Session, _args: Args) -> Any:
     raise AssertionError("the connection executes it")

@@ -58,30 +58,58 @@ _STORE = {
 }
 """The statistics of the state store. A store in memory lacks most of them."""
 _OF_QUEUES = {
-    "oldest_seconds": ("oldest_s", "Time that a queue's oldest job has waited, at least."),
-    "max_age_seconds": ("max_age_s", "Limit for that time. Absent if the queue's alerts are off."),
-    "unattended_seconds": ("unattended_s", "Time in which jobs wait without any sign of a worker."),
+    "oldest_seconds": (
+        "oldest_s",
+        "How long a queue's oldest job has waited. The true time can be longer.",
+    ),
+    "max_age_seconds": (
+        "max_age_s",
+        "Age at which a waiting job counts as too old. Absent if the queue's alerts are off.",
+    ),
+    "unattended_seconds": (
+        "unattended_s",
+        "How long the queue's jobs have waited without any sign of a worker.",
+    ),
     "abandoned_jobs": ("abandoned", "Jobs that dead workers have held for a minute or more."),
     "abandoned_seconds": ("abandoned_s", "Time for which dead workers have held jobs, or 0."),
     "live_workers": ("workers", "Live workers that the queue's library has registered."),
     "idle_workers": ("idle_workers", "Commands that are blocked on the queue."),
     "paused": ("paused", "Whether the queue is paused."),
-    "named": ("named", "Whether an operator has named the queue."),
-    "sample_age_seconds": ("sample_age_s", "Age of the queue's figures."),
+    "named": ("named", "Whether an operator has named the queue with `eraft queues watch`."),
+    "sample_age_seconds": ("sample_age_s", "Time since the queue was last sampled."),
 }
 """Maps the end of a metric's name to its field in the JSON of a job queue, and its help text."""
 _OF_CACHES: Final = {
     "size_bytes": "Size of the keys and values in a cache database that this node leads.",
-    "declared_bytes": "Its size by the setting `database-sizes` or `cache-databases`.",
-    "allowed_bytes": "The size to which it is held: less than declared while a disk lacks room.",
-    "has_queue": "Whether it has a job queue. `allkeys` and `volatile` can evict its jobs.",
+    "declared_bytes": "Size limit of a cache database, as set in `database-sizes` or"
+    " `cache-databases`.",
+    "allowed_bytes": "Size limit in effect for a cache database. It is below the declared limit"
+    " while a disk is short of space.",
+    "has_queue": "Whether a cache database has a job queue. The policies `allkeys` and `volatile`"
+    " can evict its jobs.",
 }
 _OF_SIZED: Final = {
-    "limit_bytes": ("declared_bytes", "Declared size of a database that this node leads."),
-    "used_bytes": ("used_bytes", "Exact size of the keys and values that count for that limit."),
-    "refusing": ("refuses", "Whether a sized database was closed to writes in the last minute."),
-    "refusing_workers": ("refuses_workers", "Whether that included the writes of workers."),
-    "refused_writes_total": ("refused_writes", "Writes that got OOM for the size of a database."),
+    "limit_bytes": (
+        "declared_bytes",
+        "Size limit of a database that this node leads, as set by an operator.",
+    ),
+    "used_bytes": (
+        "used_bytes",
+        "Exact size of the keys and values that count toward a database's size limit.",
+    ),
+    "refusing": (
+        "refuses",
+        "Whether a database with a size limit was too full for some writes in the last minute.",
+    ),
+    "refusing_workers": (
+        "refuses_workers",
+        "Whether a database was too full in the last minute even for the writes with which"
+        " workers finish or retry their jobs.",
+    ),
+    "refused_writes_total": (
+        "refused_writes",
+        "Writes that got OOM because a database had reached its size limit.",
+    ),
 }
 """Maps the end of a metric's name to its field in `SizedUsage`, and its help text."""
 
@@ -177,7 +205,10 @@ def _of_user(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     yield _dead_jobs(usage)
     stopped = usage["stopped_scripts"]
     stops = {(it["database"], it["name"] or "", it["reason"]): it["stops"] for it in stopped}
-    text = "Recent stops of scripts and transactions on a key, if they repeat."
+    text = (
+        "Scripts and transactions on a key that eraft has recently stopped, as at a limit."
+        " Absent until that has happened repeatedly."
+    )
     yield _Family("script_stops", text, stops, "db, key, reason")
 
 
@@ -216,19 +247,20 @@ def _process(node: Node) -> Iterator[_Family]:
     )
     yield _Family(
         "certificate_renewal_due_seconds",
-        "From when on the renewal of tls_cert or client_tls_cert is overdue, in Unix time.",
+        "When the renewal of tls_cert or client_tls_cert becomes overdue, in Unix time.",
         dict(node.expiry.due_s),
         "setting",
     )
     yield _Family(
         "authority_lifetime_seconds",
-        "Time between the two dates of the CA certificate. 0 without a certificate.",
+        "Length of the CA certificate's validity period. 0 without a certificate.",
         node.expiry.ca_lifetime_s,
     )
     yield _Family("process_cpu_seconds_total", "CPU time.", usage.cpu_user_s + usage.cpu_system_s)
     yield _Family(
         "busy_seconds_total",
-        "Time in which the event loop ran or waited for a core. At a rate of 1 it has no headroom.",
+        "Time in which the event loop ran or waited for a core. A rate of 1 means that the"
+        " node is saturated.",
         usage.busy_s,
     )
     yield _Family("process_resident_memory_bytes", "Resident memory.", usage.memory_bytes)
@@ -245,7 +277,12 @@ def _clients(node: Node) -> Iterator[_Family]:
     yield _Family(
         "tickets_waiting", "Blocked commands in the groups that this node leads.", waiting
     )
-    yield _Family("tickets_undelivered", "Pops whose delivery is not confirmed yet.", undelivered)
+    yield _Family(
+        "tickets_undelivered",
+        "Pops whose elements eraft still keeps, because their delivery to the client is not"
+        " confirmed yet.",
+        undelivered,
+    )
     yield _Family(
         "returned_elements_total", "Popped elements that were put back for redelivery.", returned
     )
@@ -268,7 +305,12 @@ def _clients(node: Node) -> Iterator[_Family]:
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
     # These two count commands and their replies, and are no events.
     del events["plain_writes"], events["plain_redirects"]
-    yield _Family("events_total", "Other events, as in the Stats section of INFO.", events, "event")
+    yield _Family(
+        "events_total",
+        "Events such as won elections and refused connections, as in the Stats section of INFO.",
+        events,
+        "event",
+    )
     yield _Family(
         "command_seconds",
         "Latency of commands on keys at the leader. The kind is `read` or `write`.",
@@ -287,7 +329,8 @@ def _disk(node: Node) -> Iterator[_Family]:
     yield _Family("disk_free_bytes", "Free space for the data directory.", space.free_bytes)
     yield _Family(
         "disk_refused_rank",
-        "Which writes are refused for lack of disk space: 0 none, 1 pushes, up to 5 for all.",
+        "Highest urgency of the writes that are refused for lack of disk space: 0 if none are"
+        " refused, 1 if only pushes and large writes are, up to 5 if all are.",
         space.refused_urgency,
     )
     yield _Family(
@@ -305,7 +348,11 @@ def _disk(node: Node) -> Iterator[_Family]:
     if not node.quarantined:
         yield _Family("log_size_bytes", "Size of the log on disk.", node.log.size_bytes)
     rows = sum(replica.rows.pending for replica in node.replicas.values())
-    yield _Family("unwritten_rows", "Applied rows that are not written to RocksDB yet.", rows)
+    yield _Family(
+        "unwritten_rows",
+        "Changed rows that are applied in memory, but not written to RocksDB yet.",
+        rows,
+    )
     stats = node.store.stats()
     for name, text in _STORE.items():
         yield _Family(f"store_{name}", text, stats.get(name.removesuffix("_total"), 0))
@@ -364,7 +411,10 @@ def _job_queues(usage: Mapping[str, Any]) -> Iterator[_Family]:
         values = {key: it[field] for key, it in queues.items() if it[field] is not None}
         yield _Family(f"queue_{name}", text, values, labels)
     yield _Family(
-        "queues_omitted", "Queues with jobs that are not watched.", usage["omitted_queues"]
+        "queues_omitted",
+        "Queues that have jobs but no metrics, because a group monitors only a limited number"
+        " of queues.",
+        usage["omitted_queues"],
     )
 
 
@@ -378,7 +428,11 @@ def _dead_jobs(usage: Mapping[str, Any]) -> _Family:
     if usage["omitted_dead_jobs"]:
         why = "there are too many dead lists, or their keys are too long"
         counts["", "", "", why] = usage["omitted_dead_jobs"]
-    text = "Jobs that were set aside. `queue` is empty if it may not be read, or is not reported."
+    text = (
+        "Jobs that were set aside because workers kept failing to take them. `queue` is empty"
+        " if the scraping user may not read the queue, or if its dead list is beyond the"
+        " limits of the report."
+    )
     return _Family("dead_jobs", text, counts, "db, queue, library, reason")
 
 
@@ -397,7 +451,12 @@ def _keys(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     for name, text, field in (
         ("length", "Elements of a list, sorted set or stream.", "length"),
         ("workers", "Clients that are blocked on the queue.", "workers"),
-        ("stuck_seconds", "Time since a stuck queue was last consumed; 0 if not stuck.", "stuck_s"),
+        (
+            "stuck_seconds",
+            "How long the jobs of a stuck queue have waited without a worker, or have been held"
+            " by dead workers. 0 if the queue is not stuck.",
+            "stuck_s",
+        ),
     ):
         values = {key: getattr(it, field) or 0 for key, it in queues.items()}
         yield _Family(f"queue_{name}", text, values, "db, queue, type")
@@ -424,17 +483,18 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
     )
     yield _Family(
         "archived_seconds",
-        "The moment up to which the archive has all groups, in Unix time. 0 without an archive.",
+        "Latest moment up to which the writes of all groups are archived, in Unix time. 0"
+        " without an archive.",
         node.catalog.archive.archived_ms / 1000,
     )
     yield _Family(
         "archive_gap_seconds",
-        "When the archive's last gap ended, in Unix time. 0 if it has none.",
+        "End of the last period that the archive cannot restore, in Unix time. 0 if there is none.",
         node.catalog.archive.gap_ms / 1000,
     )
     yield _Family(
         "archiver_outdated",
-        "1 if the running archiver does not know the cluster's version of formats and protocols.",
+        "1 if the running archiver is too old for the cluster's protocol version.",
         int(node.catalog.archive.is_outdated),
     )
     yield _Family(

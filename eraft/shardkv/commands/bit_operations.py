@@ -84,8 +84,9 @@ bitmap = CommandGroup("bitmap", "bitmap", {"operation": _operation})
     check=_check_sources,
     check_protocol=new_form(lambda args: args[1].upper() in (b"ONE", *_FIRST_AND_OTHERS)),
     protocol=features.COPYING_WRITES,
-    differs="The inputs that are not [paged](types.md#large-strings) may have"
-    f" {limits.BITOP_BYTES // limits.MIB} MiB in total.",
+    differs=f"The input strings may have {limits.BITOP_BYTES // limits.MIB} MiB in total."
+    " Large strings that eraft has [split into pages](types.md#large-strings) do not"
+    " count toward this limit.",
 )
 def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Reply:
     heads = {key: head for key in to_read(data, keys) if (head := data.string_head(key))}

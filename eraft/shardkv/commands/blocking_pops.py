@@ -42,7 +42,9 @@ list_ = CollectionCommands("list", "list", {"number": to_timeout_ms}, flags="blo
 sorted_set = CollectionCommands(
     "sorted-set", "sortedset", {"number": to_timeout_ms}, flags="blocking"
 )
-_IN_SCRIPTS: Final = "Scripts may call it, as in Redis 7.2 and later. It does not block there."
+_IN_SCRIPTS: Final = (
+    "A script may call these commands, as in Redis 7.2 and later. They do not block in a script."
+)
 _POP = {"use": "RW access delete", "elements": one_element, "differs": _IN_SCRIPTS}
 _MOVE = {**_POP, "flags": "denyoom", "use": "RW access delete, RW insert"}
 _POP_MANY = {

@@ -37,14 +37,15 @@ def _check_row(args: list[bytes]) -> None:
 @generic.write(
     "ERAFT.RESTORE key row",
     "7.0.0",
-    "Sets a key to a row of a backup",
+    "Sets a key from `row`, which is the key's value in eraft's own storage format",
     flags="denyoom",
     categories="dangerous",
     use="OW update",
     check=_check_row,
     needs_full_view=True,
     protocol=features.COPYING_WRITES,
-    differs="Only eraft's restores and moves need this command, for keys that SET cannot create.",
+    differs="Only eraft itself needs this command, for keys that SET cannot create, when it"
+    " restores a backup or moves keys between groups.",
 )
 def restore(data: Data, key: bytes, row: bytes) -> Reply:
     data.restore(key, row)
@@ -56,12 +57,14 @@ def restore(data: Data, key: bytes, row: bytes) -> Reply:
     "ERAFT.FILL key type offset <MORE|LAST|PXAT unix-time-milliseconds|PX milliseconds>"
     " element [element ...]",
     "7.0.0",
-    "Adds a piece of a backup to a collection that has `offset` elements; 0 replaces the key",
+    "Adds the next elements of a collection that is loaded in pieces",
     flags="denyoom",
     categories="dangerous",
     raw=True,
     protocol=features.COLLECTIONS,
-    differs="Only eraft's restores and imports need this command, to load collections of any size.",
+    differs="`offset` is the number of elements that the key must already have, and an"
+    " `offset` of 0 replaces the key. Only eraft's restores and imports need this"
+    " command, to load collections of any size.",
 )
 def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     """Return the number of elements, which is the offset of the next piece."""

@@ -100,9 +100,10 @@ def _admit_payload(args: list[bytes]) -> None:
     tips="nondeterministic_output",
     elements=all_elements,
     needs_full_view=True,
-    differs="eraft does not compress, and uses the oldest encodings of collections. Valkey cannot"
-    " restore a hash whose fields expire. Redis 7 cannot restore a stream that has a value of"
-    " exactly 16,378 or 2,097,146 bytes.",
+    differs="eraft does not compress the payload, and writes collections in Redis's oldest"
+    " encodings. Valkey cannot restore a hash whose fields have TTLs. Redis 7 cannot"
+    " restore a stream that has a value of exactly 16,378 or 2,097,146 bytes: Redis 7 and"
+    " 8 encode those two sizes differently, and eraft follows Redis 8.",
 )
 def dump(view: View, key: bytes) -> Reply:
     head = view.head(key)
@@ -148,8 +149,9 @@ def dump(view: View, key: bytes) -> Reply:
     check_protocol=_check_protocol,
     needs_full_view=True,
     protocol=features.COPYING_WRITES,
-    differs="eraft accepts dumps of any version, but no arrays or module types. It drops the ids"
-    " of XADD IDMP, and ignores IDLETIME and FREQ.",
+    differs="eraft accepts a payload from any version of Redis or Valkey, unless it holds a"
+    " module's type or Redis's type `array`. Of a stream, it drops the ids that Redis"
+    " remembers for `XADD IDMP`. It ignores IDLETIME and FREQ.",
 )
 def restore(
     data: Data,

@@ -362,7 +362,7 @@ def geosearch(view: View, key: bytes, args: list[bytes]) -> Reply:
     use="OW update, RO access",
     keys=lambda args: args[1:3],
     arity=-8,
-    differs="The last digits of a stored distance can differ.",
+    differs="The last digits of a stored distance can differ from those in Redis.",
     **_FACTS,
 )
 def geosearchstore(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:

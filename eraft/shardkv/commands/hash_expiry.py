@@ -185,7 +185,7 @@ def hpersist(data: Data, key: bytes, args: list[bytes]) -> Reply:
 @hash_.write(
     f"HGETDEL key {_FIELDS}",
     "8.0.0",
-    "Returns the values of fields, and deletes these",
+    "Returns the values of fields, and deletes those fields",
     use="RW access delete",
     elements=lambda args: len(args) - 4,
     **_FACTS,
@@ -258,7 +258,7 @@ def _require(condition: object, problem: bytes) -> None:
 @hash_.write(
     f"HGETEX key [{_TIME_OPTIONS}|PERSIST] {_FIELDS}",
     "8.0.0",
-    "Returns the values of fields, and changes when these expire",
+    "Returns the values of fields, and can set or remove the TTLs of those fields",
     use="RW access update",
     elements=lambda args: len(args) - 4,
     **_FACTS,
@@ -287,7 +287,8 @@ def hgetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
     f"HSETEX key [FNX|FXX] [{_TIME_OPTIONS}|KEEPTTL]"
     " FIELDS numfields:int field value [field value ...]",
     "8.0.0",
-    "Sets fields, with conditions and expiry",
+    "Sets fields, with an optional TTL: with FNX only if none of them exists, and with"
+    " FXX only if all exist",
     flags="denyoom",
     **_FACTS,
 )

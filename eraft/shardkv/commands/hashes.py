@@ -33,8 +33,8 @@ _NO_FLOAT: Final = error(b"hash value is not a float")
 _INFINITE: Final = error(b"value is NaN or Infinity")
 _ANY_ORDER: Final = "nondeterministic_output_order"
 _ORDER: Final = (
-    f"Fields keep their insertion order up to {limits.PAGE_BYTES // limits.KIB} KiB,"
-    " not up to 512 fields."
+    "The fields come in insertion order only while the hash has at most"
+    f" {limits.PAGE_BYTES // limits.KIB} KiB. Redis keeps that order for up to 512 fields."
 )
 
 hash_ = CollectionCommands("hash", "hash", {"number": text_of_number})

@@ -35,7 +35,8 @@ def encoding(view: View, key: bytes) -> Reply:
     "OBJECT REFCOUNT key",
     "2.2.3",
     "Returns how many references Redis has to a value",
-    differs="The reply is the count that Redis would report after SET.",
+    differs="eraft keeps no reference counts. It returns the count that Redis would report"
+    " for the same value after a SET.",
     **_FACTS,
 )
 def refcount(view: View, key: bytes) -> Reply:
@@ -51,7 +52,8 @@ def refcount(view: View, key: bytes) -> Reply:
     "OBJECT IDLETIME key",
     "2.2.3",
     "Returns 0 for a key that exists",
-    differs="eraft does not track when a key is used.",
+    differs="The reply is 0 for every key that exists, because eraft does not track when a"
+    " key is used.",
     **_FACTS,
 )
 def idletime(view: View, key: bytes) -> Reply:
@@ -59,7 +61,10 @@ def idletime(view: View, key: bytes) -> Reply:
 
 
 @generic.read(
-    "OBJECT FREQ key", "4.0.0", "Refused: nothing counts how often a key is used", **_FACTS
+    "OBJECT FREQ key",
+    "4.0.0",
+    "Refused, because eraft does not count how often a key is used",
+    **_FACTS,
 )
 def freq(view: View, key: bytes) -> Reply:
     return None if view.head(key) is None else _NO_FREQUENCY

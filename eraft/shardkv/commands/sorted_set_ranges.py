@@ -32,8 +32,8 @@ _LIMIT_BY_RANK: Final = error(
 )
 _SCORES_BY_BYTES: Final = error(b"syntax error, WITHSCORES not supported in combination with BYLEX")
 _LONG_MEMBERS: Final = (
-    f"Members with the same score and the same first {ORDERED_BYTES} bytes are not in lexical"
-    " order."
+    f"eraft orders members with the same score by their first {ORDERED_BYTES} bytes only."
+    " If those bytes are equal too, the members may not be in lexical order."
 )
 
 

@@ -248,7 +248,7 @@ def add_members(data: Data, key: bytes, additions: Iterable[Scored], options: se
     "Adds members, or changes their scores",
     flags="denyoom fast",
     raw=True,
-    differs="eraft stores the score -0 as 0. Redis does that only in small sets.",
+    differs="eraft always stores the score -0 as 0. Redis does that only in small sorted sets.",
 )
 def zadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
     return _add(data, key, args, set())

@@ -213,8 +213,10 @@ _OPTIONS = (
     " [ASC|DESC] [ALPHA]"
 )
 _DIFFERS = (
-    "GET, and `*` in BY, need standalone mode. A `*` causes NOPERM unless the user may read all"
-    " keys. ALPHA compares bytes, whatever the locale. `BY nosort` sorts a set as ALPHA does."
+    "The option GET, and a BY pattern that contains `*`, work only in standalone mode. A"
+    " pattern with `*` can name any key, so it gets NOPERM unless the user may read all"
+    " keys. ALPHA compares bytes, whatever the locale. With `BY nosort`, the members of a"
+    " set come in the order that ALPHA gives."
 )
 
 

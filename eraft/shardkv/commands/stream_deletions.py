@@ -58,7 +58,8 @@ def _read(args: list[bytes], index: int) -> tuple[Policy, list[bytes]]:
 @stream.write(
     f"XDELEX key {POLICY} {_IDS}",
     "8.2.0",
-    "Removes entries, perhaps only those that all groups have acknowledged",
+    "Deletes entries: with ACKED only those that all consumer groups have acknowledged,"
+    " and with DELREF also from the groups' pending entries",
     use="RW delete",
     **_FACTS,
 )
@@ -82,7 +83,8 @@ def xdelex(data: Data, key: bytes, args: list[bytes]) -> Reply:
 @stream.write(
     f"XACKDEL key group {POLICY} {_IDS}",
     "8.2.0",
-    "Acknowledges pending entries, and removes them",
+    "Acknowledges pending entries of a consumer group, and deletes them from the stream"
+    " as XDELEX does",
     use="RW update delete",
     **_FACTS,
 )

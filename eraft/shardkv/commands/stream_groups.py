@@ -114,7 +114,8 @@ def create(data: Data, key: bytes, args: list[bytes]) -> Reply:
     "XGROUP SETID key group <id|$> [ENTRIESREAD entries-read:int]",
     "5.0.0",
     "Lets a group read the entries behind an id",
-    differs="Readers that wait get these entries at once. In Redis they wait for the next XADD.",
+    differs="If the new id makes entries unread again, blocked readers of the group get those"
+    " entries at once. In Redis they wait for the next XADD.",
     raw=True,
 )
 def setid(data: Data, key: bytes, args: list[bytes]) -> Reply:

@@ -220,8 +220,9 @@ _FACTS = {
     f"XREAD {_OPTIONS} {_STREAMS}",
     "5.0.0",
     "Returns the entries behind ids",
-    differs=f"{_FITTING} A reader that waits with `+` gets all entries of the transaction or script"
-    " that wakes it, not only the last.",
+    differs=f"{_FITTING} The id `+` asks for the last entry of a stream. If a reader blocks"
+    " with `+`, and one transaction or script then adds several entries, the reader gets"
+    " all of them.",
     **_FACTS,
 )
 def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
@@ -240,10 +241,11 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
 @stream.write(
     f"XREADGROUP <GROUP> group consumer {_OPTIONS} [CLAIM min-idle-time:int] [NOACK] {_STREAMS}",
     "5.0.0",
-    "Delivers new entries to a consumer, or those again that are pending with it",
+    "Delivers new entries to a consumer, or delivers the consumer's pending entries again",
     check_protocol=new_form(_claims),
-    differs=f"{_FITTING} CLAIM reads all pending entries of the group. With BLOCK, it does so again"
-    " after half of `min-idle-time`, bounded to between 0.1 and 1 s.",
+    differs=f"{_FITTING} To find the entries that have been idle for `min-idle-time`, CLAIM"
+    " reads all pending entries of the group. With BLOCK, it repeats that search while it"
+    " waits. The interval is half of `min-idle-time`, but at least 0.1 s and at most 1 s.",
     **_FACTS,
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:

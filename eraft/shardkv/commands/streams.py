@@ -27,8 +27,9 @@ _STRATEGIES: Final = (b"MAXLEN", b"MINID")
 POLICY: Final = "[KEEPREF|DELREF|ACKED]"
 _TRIM: Final = "<MAXLEN|MINID> [=|~] threshold [LIMIT count:int]"
 _APPROXIMATE: Final = (
-    f"`~` trims once the excess reaches {limits.TRIM_SLACK} entries or"
-    f" {limits.TRIM_SLACK_BYTES // limits.KIB} KiB, and has no default LIMIT."
+    f"With `~`, eraft trims only once the stream has {limits.TRIM_SLACK} entries or"
+    f" {limits.TRIM_SLACK_BYTES // limits.KIB} KiB too many. Without LIMIT, such a trim"
+    " may remove any number of entries, whereas Redis has a default LIMIT."
 )
 
 stream = CollectionCommands("stream", "stream")

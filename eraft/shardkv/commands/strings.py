@@ -301,7 +301,11 @@ _COMPARES = {"flags": "fast", "protocol": features.REDIS_7_4}
 
 
 @string.write(
-    "DELIFEQ key value", "9.0.0", "Deletes a key that has this value", use="RM delete", **_COMPARES
+    "DELIFEQ key value",
+    "9.0.0",
+    "Deletes a key only if its value equals the argument",
+    use="RM delete",
+    **_COMPARES,
 )
 def delifeq(data: Data, key: bytes, value: bytes) -> Reply:
     return _delete_if(data, key, value, is_equal=True)
@@ -310,7 +314,8 @@ def delifeq(data: Data, key: bytes, value: bytes) -> Reply:
 @string.write(
     "DELEX key [IFEQ wanted|IFNE unwanted]",
     "8.4.0",
-    "Deletes a key, perhaps only if it has a value, or not",
+    "Deletes a key: with IFEQ only if its value equals the argument, and with IFNE only"
+    " if it differs",
     use="RW delete",
     raw=True,
     differs="eraft lacks the options IFDEQ and IFDNE.",
@@ -401,7 +406,8 @@ def _keys_of_pairs(args: list[bytes]) -> list[bytes]:
 @string.write(
     _MSETEX.line,
     "8.4.0",
-    "Sets several values at once, with conditions and expiry",
+    "Sets several keys atomically, with an optional TTL: with NX only if none of them"
+    " exists, and with XX only if all exist",
     flags="denyoom",
     use="OW update",
     tips=f"{_MANY} response_policy:all_succeeded",
