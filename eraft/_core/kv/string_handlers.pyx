@@ -29,7 +29,6 @@ cdef enum:
     EXPIRY_DIGITS = 19
 
 cdef uint64_t CLOCK_LIMIT_MS = 1ULL << 62
-cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef object _ok = OK
 
 
