@@ -3,7 +3,7 @@
 Only the fast path is here. Each connection and its transport have the slow path.
 
 The queue of the I/O thread counts as a part of the kernel's send buffer: a reply in it is written,
-but not acknowledged. So a job has its receipt before its worker can read it, as without the thread.
+but not acknowledged. So the thread changes nothing in the rules by which a popped job is confirmed.
 """
 
 from __future__ import annotations

@@ -71,8 +71,8 @@ class WriteSetRequest:
         if args[0] == _ONCE:
             once = idempotency.Token(*args[1:4])
             args = next(transactions.split(args[-1]))
-        # An EXEC_VALUE is a transaction that replicas can undo. On a write set, any one can be
-        # undone.
+        # An EXEC_VALUE is a transaction that replicas may refuse before it has any effect. A write
+        # set can drop the effect of any transaction, so there the two forms are the same.
         elif args[0] == EXEC_VALUE:
             args = [EXEC, *args[1:]]
         self.args = args
