@@ -106,7 +106,7 @@ def test_the_proxy_notes_who_is_woken_and_forgets_timeouts_and_the_texts_of_scri
     assert b"LPUSH" in proxy.scripts[push.script]
 
 
-@pytest.mark.system
+@pytest.mark.downloads  # The recorded program needs redis-py of the job libraries.
 @needs_redis
 @needs_valgrind
 def test_a_new_recording_is_replayed_until_a_reply_differs(tmp_path, monkeypatch):
