@@ -213,6 +213,8 @@ async def test_a_machine_answers_only_machines_of_its_cluster(certs: Path) -> No
         for name in (*STRANGERS, ""):
             with pytest.raises(ProtocolError):
                 await port.ask(options.admin, {"a": 1}, context(certs, name))
+        with pytest.raises(ProtocolError, match="this port takes only TLS"):
+            await port.ask(options.admin, {"a": 1}, None)
 
 
 @pytest.mark.slow

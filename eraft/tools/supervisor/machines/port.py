@@ -24,6 +24,8 @@ from eraft.tools.supervisor.machines.stream_server import StreamServer
 
 Handle = Callable[[dict[str, Any]], object]
 """Returns the answer to a request, of which `schema` makes JSON; ProtocolError if there is none."""
+_CONNECT_S = 2.0
+"""After this time, the next address of a host is tried. A firewall may drop the packets for one."""
 
 
 def serve(
@@ -77,7 +79,8 @@ async def _connect(
     *others, last = await look_up(host)
     for target in others:
         try:
-            return await connect(target, port)
+            async with asyncio.timeout(_CONNECT_S):
+                return await connect(target, port)
         except ssl.SSLError:
             raise
         except OSError:
@@ -106,6 +109,10 @@ async def ask(where: str, request: Mapping[str, Any], context: ssl.SSLContext | 
             "" if context is None else ": it accepts only certificates of the cluster (--tls-cert)"
         )
         raise ProtocolError(f"{where}: the connection was closed{needs}")
+    # A port refuses a connection of the wrong kind, such as one without TLS, with a Redis error.
+    if line.startswith(b"-ERR "):
+        why = line.removeprefix(b"-ERR ").strip().decode(errors="replace")
+        raise ProtocolError(f"{where}: {schema.short(why)}")
     found = schema.mapping(schema.document(line, where), where)
     if "ok" not in found:
         raise ProtocolError(f"{where}: {schema.short(found.get('error'))}")
