@@ -1,7 +1,9 @@
 """Handling of a broken pipe or a full disk on standard output and standard error.
 
 Whether Python raises an error then, when, and with which exit status it ends, depends on its
-version and on PYTHONUNBUFFERED. This module makes the exit status uniform.
+version and on PYTHONUNBUFFERED. This module makes the exit status uniform for the output that is
+still buffered when a command ends. If the pipe breaks earlier, the command is cut off, and
+`main.py` returns 1.
 """
 
 import contextlib

@@ -34,10 +34,12 @@ def _authorize_again(node: Node, client: ConnectedClient) -> None:
     client.on_users_changed()
     authenticator = node.authenticator
     session = client.session
+    # While a backup is being restored, `only` names the one user who is admitted. Any other client
+    # would pop from a list that is half restored.
     if session.blocked and authenticator.only and not authenticator.admits(session.account):
-        # A backup is being restored, and the client would pop from a list that is half restored.
         session.blocked.unblock(RESTORING)
-    # A subscriber without a login may stay only while the sentinel port asks for no login.
+    # The sentinel port can let clients subscribe without a login. If the new settings end that,
+    # those subscribers have to go.
     is_stranger = session.account is None
     if is_stranger and session.subscriptions and not authenticator.waives_login:
         client.close("the sentinel port needs a login again")
@@ -52,7 +54,8 @@ def on_table(node: Node, table: ConfigTable) -> None:
     if table.opened != before.opened or table.mode != before.mode:
         for client in node.service.clients.values():
             if client.session.transaction is not None and table.mode != before.mode:
-                # The channels in its queued commands lack the tag of a database.
+                # Standalone mode puts the client's database before each channel's name. The
+                # commands that were queued before the mode was known lack that prefix.
                 client.session.transaction.refused = True
             client.sync_session()
     node.relays.route_again()

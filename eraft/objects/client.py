@@ -191,7 +191,7 @@ class Client:
         # group can be turned into a time of the loop.
         ahead_s = -inf
         is_last_look = loop.time() >= deadline_s
-        # After the deadline has passed, one more dry run is made, in case the call can go on now.
+        # If the deadline passes during the wait, one more dry run shows whether the call can go on.
         while not is_last_look:
             is_last_look = loop.time() >= deadline_s
             wakeup = loop.create_future()

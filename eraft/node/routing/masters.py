@@ -68,8 +68,8 @@ class Masters:
     def take_change(self, session: Session) -> bool:
         """Return whether a client has to be told CHANGED; it is told once for each change.
 
-        redis-py then reads the slots, and asks all masters again. Other clients may only pass the
-        error on, also if their list of masters is right.
+        Only redis-py is told, because it then reads the slots, and asks all masters again. Other
+        clients might just pass the error to their program, even if their list of masters is right.
         """
         is_outdated = session.id in self._outdated
         self._outdated.discard(session.id)

@@ -149,8 +149,9 @@ class SizedDatabase:
 
     def _place_reserve(self) -> None:
         """Set `_full_bytes`. It sinks as the database shrinks, down to the declared size."""
-        # `inf` means that the reserve has no place yet. It then begins at the present size, unless
-        # the excess is presumed to be a reserve from before a restart or a move.
+        # `inf` means that the reserve has no place yet. After a restart or a move, a small excess
+        # is presumed to be reserve that is already used, so the reserve begins at the declared
+        # size. In all other cases, the last line lets it begin at the present size.
         is_within = self.used_bytes <= (1 + _PRESUMED_RESERVE) * self.declared_bytes
         if self._full_bytes == inf and is_within and not self._deserves_reserve:
             self._full_bytes = self.declared_bytes
@@ -217,7 +218,8 @@ class SizedDatabase:
 
     def grant_credit(self) -> int:
         """Return the bytes that the next batch may add, 0 if it has to wait for other entries."""
-        # A script or a COPY adds more than its own bytes. The unwritten rows show that.
+        # A script or a COPY adds more than its own bytes. The overlay, which has the rows that are
+        # not written to RocksDB yet, shows that. It shrinks when they are written, hence the `abs`.
         growth_bytes = abs(self._overlay_bytes - self._measured_overlay_bytes)
         if growth_bytes >= self._credit_bytes:
             self.measure()

@@ -60,8 +60,8 @@ class TrackingTable:
     def begin(self, session: Session, tracker: Tracker) -> None:
         """Let a session begin to track, or continue with other options."""
         session.tracker = self.trackers[session.id] = tracker
-        # A tracking client gets no patience, as its invalidations would queue behind a waiting
-        # reply.
+        # A tracking client does not wait out an outage, as its invalidations would queue behind the
+        # waiting reply.
         session.patience_s = 0.0
         if (receiver := self._clients.get(tracker.redirect)) is not None:
             receiver.session.patience_s = 0.0
@@ -189,8 +189,8 @@ class TrackingTable:
         head = _PUSH if protocol == 3 else _MESSAGE
         data = b"".join(head + resp.encode_one(keys, protocol) for keys in lists)
         if target is client and client.session.blocked is not None and tracker.has_read:
-            # A push overtakes the reply of a blocked command, so the message also follows that
-            # reply.
+            # The push below overtakes the reply of the blocked command. So the message is sent a
+            # second time, behind that reply.
             client.replies.open(0, protocol, 0.0).fill(data)
         self._push(target, data)
 
