@@ -102,6 +102,7 @@ def known_cluster(directory: Path, flags: StartFlags) -> Cluster | None:
     if not cluster_file.exists(directory):
         return None
     cluster = cluster_file.read(directory)
+    check_not_moved(directory, cluster)
     try:
         check_same(cluster, flags)
     except ConfigError:
@@ -111,6 +112,22 @@ def known_cluster(directory: Path, flags: StartFlags) -> Cluster | None:
         cluster_file.discard(directory, cluster)
         return None
     return cluster
+
+
+def check_not_moved(directory: Path, cluster: Cluster) -> None:
+    """Raise ConfigError if the directory has been moved or copied.
+
+    cluster.json has absolute paths. So a start would use the data of the original, or would make
+    empty nodes at the old place.
+    """
+    for node in cluster.nodes:
+        here = directory / node.name
+        stored = Path(node.data_dir)
+        if here.is_dir() and here.resolve() != stored.resolve():
+            raise ConfigError(
+                f"{directory} has been moved or copied from {stored.parent}: move it back, or"
+                f" replace that path everywhere in {directory / cluster_file.FILE}"
+            )
 
 
 def check_empty(directory: Path) -> None:

@@ -275,6 +275,22 @@ def test_a_directory_without_a_cluster_is_left_alone(cli, tmp_path, words):
     assert not list(tmp_path.iterdir())
 
 
+def test_a_moved_cluster_is_not_started_without_its_data(cli, tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.mkdir()
+    cluster_file.write(old, cluster_start.new_cluster(old, given(base_port=9000)))
+    (old / "n1").mkdir()
+    old.rename(new)
+    result = cli("cluster", "start", "--dir", new)
+    assert (result.status, f"moved or copied from {old}" in result.err) == (2, True)
+    assert not old.exists()
+    file = new / "cluster.json"
+    file.write_text(file.read_text().replace(str(old), str(new)))
+    old.symlink_to(new)
+    for directory in (new, old):
+        assert cluster_start.known_cluster(directory, given()) is not None
+
+
 def test_a_slow_start_says_what_it_waits_for(cluster, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(cluster_start, "QUIET_S", 0.0)
     monkeypatch.setattr(cluster_nodes, "check_alive", lambda node: None)
