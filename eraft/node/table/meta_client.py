@@ -129,6 +129,9 @@ class MetaClient:
         if self._router.leader(METASERVER_GID, now_s):
             self.leader_known_s = now_s
         for request_id, request in list(self._requests.items()):
+            # A callback may have made a new request, and so have run this loop once more.
+            if request_id not in self._requests:
+                continue
             if request.deadline_s <= now_s or request.gone():
                 del self._requests[request_id]
                 # A change may have taken effect without an answer. A query has no effect.
