@@ -87,7 +87,7 @@ def check_a_healthy_archive_is_shown(browser: Browser) -> None:
     assert "archived up to" not in browser.text
     moment = "new Date(2020, 0, 31, 14, 5, 12).getTime()"
     text = with_change(browser, f"it.archive = {{ archived_ms: {moment} }}")
-    assert "archived up to Jan 31, 14:05:12" in text
+    assert "archived up to Jan 31, 2020, 14:05:12" in text
 
 
 def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
