@@ -151,7 +151,7 @@ class Client:
     async def _wait_and_repeat(
         self, request: bytes, writes: bool, outcome: Outcome, began_s: float
     ) -> Outcome:
-        request = self._with_present_guards(request)
+        loop = asyncio.get_running_loop()
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
@@ -159,12 +159,9 @@ class Client:
         line = self._line_of(request, outcome.timeout_s) if shares_line else object()
         with self._lines.joined(line) as place:
             while outcome.waits:
-                limit_s = outcome.timeout_s
-                deadline_s = inf if limit_s is None else began_s + limit_s
-                if not await self._wait(request, place, deadline_s):
-                    raise TimeoutError(f"the call has waited for {limit_s:g} s, and has no effect")
-                request = self._with_present_guards(request)
-                outcome = await self._attempt(request, writes)
+                _check_timeout(outcome, loop.time() - began_s)
+                await self._wait(request, place, began_s)
+                outcome = await self._attempt(self._with_present_guards(request), writes)
         return outcome
 
     def _line_of(self, request: bytes, timeout_s: float | None) -> bytes:
@@ -184,31 +181,39 @@ class Client:
         """Return the call without the guards whose `with` blocks have ended while it waited."""
         return Call.decode(request)._replace(guards=guards.active(self)).encode()
 
-    async def _wait(self, request: bytes, place: Place, deadline_s: float) -> bool:
-        """Wait until a call that has just run is worth repeating; return False at the deadline."""
+    async def _wait(self, request: bytes, place: Place, began_s: float) -> None:
+        """Wait until a call that has just run is worth repeating, or raise TimeoutError.
+
+        The last dry run alone decides which rows to watch, and for how long. Each run may stop at
+        another `wait`: first at that of a guard, for example, and then at that of the method.
+        """
         loop = asyncio.get_running_loop()
         # The group's clock is at least `ahead_s` ahead of the loop's. With that, a time of the
         # group can be turned into a time of the loop.
         ahead_s = -inf
-        is_last_look = loop.time() >= deadline_s
-        # If the deadline passes during the wait, one more dry run shows whether the call can go on.
-        while not is_last_look:
-            is_last_look = loop.time() >= deadline_s
+        while True:
+            # The time is taken before the dry run, so a call gives up only after a look at the
+            # rows as they were at its deadline.
+            waited_s = loop.time() - began_s
             wakeup = loop.create_future()
             try:
+                guards.watch(self, wakeup)
+                request = self._with_present_guards(request)
                 run = await self._query(partial(self._try, request, place, wakeup))
                 ahead_s = max(ahead_s, run.transaction.now - loop.time())
                 due_s = inf if run.until is None else run.until - ahead_s
                 if not run.outcome.waits or loop.time() >= due_s:
-                    return True
+                    return
                 self._check_allowed()
+                _check_timeout(run.outcome, waited_s)
+                timeout_s = run.outcome.timeout_s
+                deadline_s = inf if timeout_s is None else began_s + timeout_s
                 # Only the first call of a line wakes at `due_s`. The others are woken when a call
                 # leaves the line.
                 pause_s = min(deadline_s, due_s if place.is_first else inf) - loop.time()
                 await asyncio.wait([wakeup], timeout=min(max(pause_s, 0), _LOOK_AGAIN_S))
             finally:
                 wakeup.cancel()
-        return False
 
     def _try(
         self, request: bytes, place: Place, wakeup: asyncio.Future[None], machine: ObjectMachine
@@ -222,3 +227,9 @@ class Client:
             rows = run.transaction.watched if place.is_first else ()
             self._machines.watchers.add(wakeup, [place, *rows])
         return run
+
+
+def _check_timeout(outcome: Outcome, waited_s: float) -> None:
+    """Raise TimeoutError if a call has waited for as long as its method allows."""
+    if outcome.timeout_s is not None and waited_s >= outcome.timeout_s:
+        raise TimeoutError(f"the call has waited for {outcome.timeout_s:g} s, and has no effect")

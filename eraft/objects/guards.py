@@ -12,6 +12,8 @@ copies, so it switches the shared `Guard` off with `_is_active` instead.
 
 from __future__ import annotations
 
+from asyncio import Future
+from contextlib import suppress
 from contextvars import ContextVar, Token
 
 
@@ -23,6 +25,8 @@ class Guard:
         self._call = call
         """The encoded call of the read method."""
         self._is_active = False
+        self._wakeups: set[Future[None]] = set()
+        """A future for each guarded call that waits. The call may be waiting only for the guard."""
         self._before: Token[tuple[Guard, ...]]
         """The token of the context variable, which identifies the context that began the block."""
 
@@ -47,6 +51,13 @@ class Guard:
             self._is_active = False
         # Remove only this guard, because a block that began later may still be open.
         _guards.set(others)
+        self._wake_calls()
+
+    def _wake_calls(self) -> None:
+        # The block may run in another thread than the member's loop, which changes the set.
+        for wakeup in self._wakeups.copy():
+            with suppress(RuntimeError):  # The loop has been closed, so no call waits any more.
+                wakeup.get_loop().call_soon_threadsafe(wakeup.cancel)
 
 
 _guards: ContextVar[tuple[Guard, ...]] = ContextVar("eraft.objects.guards", default=())
@@ -55,3 +66,11 @@ _guards: ContextVar[tuple[Guard, ...]] = ContextVar("eraft.objects.guards", defa
 def active(client: object) -> list[bytes]:
     """Return the calls that guard a client's calls in this context."""
     return [it._call for it in _guards.get() if it._is_active and it._client is client]
+
+
+def watch(client: object, wakeup: Future[None]) -> None:
+    """Cancel the future when the block of one of a client's guards in this context ends."""
+    for guard in _guards.get():
+        if guard._client is client:
+            guard._wakeups.add(wakeup)
+            wakeup.add_done_callback(guard._wakeups.discard)

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
+from contextvars import Context
 from dataclasses import dataclass
 from uuid import uuid4
 
@@ -200,22 +201,54 @@ async def test_a_call_does_not_wait_behind_one_whose_argument_only_looks_like_a_
     late.cancel()
 
 
-async def test_a_guard_that_has_ended_before_its_call_waits_holds_up_nobody():
-    class Gate(Replicated):
-        @read
-        def until_open(self):
-            self.wait()
+class Door(Dict):
+    @read
+    def until_open(self, timeout_s=None):
+        if "open" not in self.state:
+            self.wait(timeout_s=timeout_s)
 
-    member = InMemory(Gate)
+
+@pytest.mark.parametrize("steps", range(1, 20))
+async def test_a_guard_that_ends_holds_up_its_call_no_longer(steps):
+    member = InMemory(Door)
     queue = Queue(member, "jobs")
-    with Gate(member, "name").until_open.guard():
+    with Door(member, "name").until_open.guard():
         worker = asyncio.create_task(queue.get.aio())
-        await asyncio.sleep(0)  # The call has taken its guard, and has no outcome yet.
+        for _ in range(steps):  # The block ends at each stage of the call, up to its sleep.
+            await asyncio.sleep(0)
     await settle()
     await queue.put.aio("job")
     await settle()
     assert worker.done()
     assert worker.result() == "job"
+
+
+async def test_a_call_has_its_own_timeout_once_its_guard_lets_it_pass():
+    member = InMemory(Door)
+    door = Door(member, "name")
+    with door.until_open.guard():
+        worker = await member.waiting(Queue(member, "jobs").get.aio(timeout_s=0))
+        await asyncio.create_task(door.set.aio("open", True), context=Context())
+        await settle()
+        assert worker.done()
+    with pytest.raises(TimeoutError, match="waited for 0 s"):
+        worker.result()
+
+
+async def test_a_call_does_not_keep_the_timeout_of_a_guard_that_has_ended(monkeypatch):
+    member = InMemory(Door)
+    queue = Queue(member, "jobs")
+    with Door(member, "name").until_open.guard(1000):
+        worker = await member.waiting(queue.get.aio())
+    await settle()
+    loop = asyncio.get_running_loop()
+    later_s = loop.time() + 2000
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "time", lambda: later_s)
+        member._route.wake_all()
+        await settle()
+    await queue.put.aio("job")
+    assert await worker == "job"
 
 
 async def test_waiting_calls_share_a_line_whatever_their_timeouts():
