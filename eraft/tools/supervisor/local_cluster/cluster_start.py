@@ -123,10 +123,18 @@ def check_not_moved(directory: Path, cluster: Cluster) -> None:
     for node in cluster.nodes:
         here = directory / node.name
         stored = Path(node.data_dir)
-        if here.is_dir() and here.resolve() != stored.resolve():
+        if not here.is_dir():
+            continue
+        repoint = f"replace {stored.parent} everywhere in {directory / cluster_file.FILE}"
+        if not stored.exists():
             raise ConfigError(
-                f"{directory} has been moved or copied from {stored.parent}: move it back, or"
-                f" replace that path everywhere in {directory / cluster_file.FILE}"
+                f"{directory} has been moved from {stored.parent}: move it back, or {repoint}"
+            )
+        if not here.samefile(stored):
+            raise ConfigError(
+                f"{node.name} has data in two places. It has so far used {stored}: to go on with"
+                f" that, move {here} away. To use {here} instead, which lacks the writes since it"
+                f" was copied or moved, {repoint}"
             )
 
 

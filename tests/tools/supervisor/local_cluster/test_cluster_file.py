@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -282,13 +283,25 @@ def test_a_moved_cluster_is_not_started_without_its_data(cli, tmp_path):
     (old / "n1").mkdir()
     old.rename(new)
     result = cli("cluster", "start", "--dir", new)
-    assert (result.status, f"moved or copied from {old}" in result.err) == (2, True)
+    assert (result.status, f"moved from {old}" in result.err) == (2, True)
     assert not old.exists()
     file = new / "cluster.json"
     file.write_text(file.read_text().replace(str(old), str(new)))
     old.symlink_to(new)
     for directory in (new, old):
         assert cluster_start.known_cluster(directory, given()) is not None
+
+
+def test_a_copied_cluster_says_where_its_newest_data_is(cli, tmp_path):
+    original, copy = tmp_path / "original", tmp_path / "copy"
+    original.mkdir()
+    cluster_file.write(original, cluster_start.new_cluster(original, given(base_port=9000)))
+    (original / "n1").mkdir()
+    shutil.copytree(original, copy)
+    result = cli("cluster", "start", "--dir", copy)
+    assert (result.status, f"has so far used {original / 'n1'}" in result.err) == (2, True)
+    (copy / "n1").rename(tmp_path / "away")
+    assert cluster_start.known_cluster(copy, given()).nodes[0].data_dir == str(original / "n1")
 
 
 def test_a_slow_start_says_what_it_waits_for(cluster, tmp_path, capsys, monkeypatch):
