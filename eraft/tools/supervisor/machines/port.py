@@ -13,6 +13,7 @@ import orjson
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
+from eraft.net.peers.dialler import DIAL_TIMEOUT_S
 from eraft.net.ports import binding
 from eraft.net.ports.acceptor import Context
 from eraft.net.ports.advertised import reason
@@ -24,8 +25,6 @@ from eraft.tools.supervisor.machines.stream_server import StreamServer
 
 Handle = Callable[[dict[str, Any]], object]
 """Returns the answer to a request, of which `schema` makes JSON; ProtocolError if there is none."""
-_CONNECT_S = 2.0
-"""After this time, the next address of a host is tried. A firewall may drop the packets for one."""
 
 
 def serve(
@@ -79,7 +78,8 @@ async def _connect(
     *others, last = await look_up(host)
     for target in others:
         try:
-            async with asyncio.timeout(_CONNECT_S):
+            # A firewall may drop the packets for one address, which must not use up the request.
+            async with asyncio.timeout(DIAL_TIMEOUT_S):
                 return await connect(target, port)
         except ssl.SSLError:
             raise

@@ -17,7 +17,7 @@ def test_a_machine_is_reached_although_its_first_address_drops_packets(monkeypat
             return await port.ask(f"machine.test:{number}", {"a": 1}, None)
 
     monkeypatch.setattr(port, "look_up", look_up)
-    monkeypatch.setattr(port, "_CONNECT_S", 0.01)
+    monkeypatch.setattr(port, "DIAL_TIMEOUT_S", 0.01)
     number = choose_base_port(1)
     silent = ("127.0.0.2", number)
     # The connection fills the listener's backlog, so Linux drops the packets of further ones.
