@@ -62,6 +62,33 @@ class Tenure:
 tenure: ContextVar[Tenure | None] = ContextVar("eraft.objects.tenure", default=None)
 
 
+@dataclass(slots=True)
+class Timeout:
+    """For how long a call may wait, counted from its beginning.
+
+    The first wait of the call's own method sets the limit for good. If a guard waits before that,
+    the guard's limit holds in the meantime.
+    """
+
+    began_s: float
+    limit_s: float | None
+    is_final: bool
+
+    @property
+    def deadline_s(self) -> float:
+        return inf if self.limit_s is None else self.began_s + self.limit_s
+
+    def follow(self, run: Run) -> None:
+        """Called with each dry run that waits."""
+        if not self.is_final and not run.waits_at_guard:
+            self.limit_s = run.outcome.timeout_s
+            self.is_final = True
+
+    def check(self, now_s: float) -> None:
+        if now_s >= self.deadline_s:
+            raise TimeoutError(f"the call has waited for {self.limit_s:g} s, and has no effect")
+
+
 class Client:
     """Carries out calls between `start` and `stop`, in the member's event loop."""
 
@@ -152,15 +179,18 @@ class Client:
         self, request: bytes, writes: bool, outcome: Outcome, began_s: float
     ) -> Outcome:
         loop = asyncio.get_running_loop()
+        is_guarded = bool(Call.decode(request).guards)
+        # An outcome does not say whether a guard or the method has waited. Only a dry run does.
+        timeout = Timeout(began_s, outcome.timeout_s, is_final=not is_guarded)
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
-        shares_line = writes and not guards.active(self)
+        shares_line = writes and not is_guarded
         line = self._line_of(request, outcome.timeout_s) if shares_line else object()
         with self._lines.joined(line) as place:
             while outcome.waits:
-                _check_timeout(outcome, loop.time() - began_s)
-                await self._wait(request, place, began_s)
+                timeout.check(loop.time())
+                await self._wait(request, place, timeout)
                 outcome = await self._attempt(self._with_present_guards(request), writes)
         return outcome
 
@@ -181,12 +211,8 @@ class Client:
         """Return the call without the guards whose `with` blocks have ended while it waited."""
         return Call.decode(request)._replace(guards=guards.active(self)).encode()
 
-    async def _wait(self, request: bytes, place: Place, began_s: float) -> None:
-        """Wait until a call that has just run is worth repeating, or raise TimeoutError.
-
-        The last dry run alone decides which rows to watch, and for how long. Each run may stop at
-        another `wait`: first at that of a guard, for example, and then at that of the method.
-        """
+    async def _wait(self, request: bytes, place: Place, timeout: Timeout) -> None:
+        """Wait until a call that has just run is worth repeating, or raise TimeoutError."""
         loop = asyncio.get_running_loop()
         # The group's clock is at least `ahead_s` ahead of the loop's. With that, a time of the
         # group can be turned into a time of the loop.
@@ -194,7 +220,7 @@ class Client:
         while True:
             # The time is taken before the dry run, so a call gives up only after a look at the
             # rows as they were at its deadline.
-            waited_s = loop.time() - began_s
+            looked_s = loop.time()
             wakeup = loop.create_future()
             try:
                 guards.watch(self, wakeup)
@@ -205,12 +231,11 @@ class Client:
                 if not run.outcome.waits or loop.time() >= due_s:
                     return
                 self._check_allowed()
-                _check_timeout(run.outcome, waited_s)
-                timeout_s = run.outcome.timeout_s
-                deadline_s = inf if timeout_s is None else began_s + timeout_s
+                timeout.follow(run)
+                timeout.check(looked_s)
                 # Only the first call of a line wakes at `due_s`. The others are woken when a call
                 # leaves the line.
-                pause_s = min(deadline_s, due_s if place.is_first else inf) - loop.time()
+                pause_s = min(timeout.deadline_s, due_s if place.is_first else inf) - loop.time()
                 await asyncio.wait([wakeup], timeout=min(max(pause_s, 0), _LOOK_AGAIN_S))
             finally:
                 wakeup.cancel()
@@ -227,9 +252,3 @@ class Client:
             rows = run.transaction.watched if place.is_first else ()
             self._machines.watchers.add(wakeup, [place, *rows])
         return run
-
-
-def _check_timeout(outcome: Outcome, waited_s: float) -> None:
-    """Raise TimeoutError if a call has waited for as long as its method allows."""
-    if outcome.timeout_s is not None and waited_s >= outcome.timeout_s:
-        raise TimeoutError(f"the call has waited for {outcome.timeout_s:g} s, and has no effect")

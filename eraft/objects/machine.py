@@ -43,6 +43,8 @@ class Run(NamedTuple):
     changes: Changes | None = None
     until: float | None = None
     """The time at which a waiting call runs again even without a change, None for never."""
+    waits_at_guard: bool = False
+    """Whether a guard has called `wait`, so that the call's own method has not run."""
 
 
 class ObjectMachine:
@@ -126,7 +128,8 @@ class ObjectMachine:
                 # Context variables, such as the precision of `decimal`, differ between members.
                 return Context().run(self._run, request, transaction)
             except Wait as wait:
-                return Run(Outcome.of_wait(wait.timeout_s), transaction, until=wait.until)
+                outcome = Outcome.of_wait(wait.timeout_s)
+                return Run(outcome, transaction, until=wait.until, waits_at_guard=wait.is_of_guard)
             except (CannotApply, MemoryError, StorageError):
                 raise
             except Exception as error:
@@ -143,8 +146,12 @@ class ObjectMachine:
         if request == TICK:
             return Run(Outcome.of_value(None), transaction)
         call = Call.decode(request)
-        for guard in map(Call.decode, call.guards):
-            transaction.read(partial(self._invoke, guard, self._method(guard), transaction))
+        try:
+            for guard in map(Call.decode, call.guards):
+                transaction.read(partial(self._invoke, guard, self._method(guard), transaction))
+        except Wait as wait:
+            wait.is_of_guard = True
+            raise
         method = self._method(call)
         transaction.is_read_only = not method.writes
         outcome = Outcome.of_value(self._invoke(call, method, transaction))

@@ -24,6 +24,7 @@ class Wait(BaseException):
     def __init__(self, until: float | None, timeout_s: float | None) -> None:
         self.until = until
         self.timeout_s = timeout_s
+        self.is_of_guard = False
 
 
 class Changes(NamedTuple):

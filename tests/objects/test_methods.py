@@ -235,18 +235,53 @@ async def test_a_call_has_its_own_timeout_once_its_guard_lets_it_pass():
         worker.result()
 
 
-async def test_a_call_does_not_keep_the_timeout_of_a_guard_that_has_ended(monkeypatch):
+async def look_again_after(member, duration_s):
+    """Let the calls that wait make a dry run, while the loop's clock is ahead."""
+    loop = asyncio.get_running_loop()
+    later_s = loop.time() + duration_s
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(loop, "time", lambda: later_s)
+        member._route.wake_all()
+        await settle()
+
+
+async def test_a_call_keeps_its_timeout_when_its_guard_begins_to_wait():
+    member = InMemory(Door)
+    door = Door(member, "name")
+    await door.set.aio("open", True)
+    with door.until_open.guard():
+        worker = await member.waiting(Queue(member, "jobs").get.aio(timeout_s=1000))
+        await asyncio.create_task(door.pop.aio("open"), context=Context())
+        await look_again_after(member, 2000)
+        assert worker.done()
+    with pytest.raises(TimeoutError, match="waited for 1000 s"):
+        worker.result()
+
+
+async def test_a_timeout_that_is_the_rest_until_a_deadline_does_not_shrink():
+    class Account(Dict):
+        @write
+        def withdraw(self, deadline):
+            if "money" not in self.state:
+                self.wait(timeout_s=deadline - self.now)
+
+    member = InMemory(Account)
+    account = Account(member, "name")
+    customer = await member.waiting(account.withdraw.aio(member.clock_ms / 1000 + 1000))
+    member.pass_time(600)
+    await account.set.aio("letter", 1)
+    await look_again_after(member, 600)
+    await account.set.aio("money", 1)
+    assert await customer is None
+
+
+async def test_a_call_does_not_keep_the_timeout_of_a_guard_that_has_ended():
     member = InMemory(Door)
     queue = Queue(member, "jobs")
     with Door(member, "name").until_open.guard(1000):
         worker = await member.waiting(queue.get.aio())
     await settle()
-    loop = asyncio.get_running_loop()
-    later_s = loop.time() + 2000
-    with monkeypatch.context() as patch:
-        patch.setattr(loop, "time", lambda: later_s)
-        member._route.wake_all()
-        await settle()
+    await look_again_after(member, 2000)
     await queue.put.aio("job")
     assert await worker == "job"
 
