@@ -49,17 +49,18 @@ MANUAL="$NOTES README.md docs"
 TESTS="tests/test_*.py tests/*/test_*.py tests/sim/mutations"
 # The files that a new run of the benchmarks rewrites, apart from benchmarks.md.
 FIGURES="README.md docs/figures bench/counts/recorded.toml"
+# Each library's suite reads its own file. Otherwise only tests of the main suite read these.
 EXCUSES=tests/clients/suites/excuses
 
 unread=(
-    [system]="$BULLMQ $INTERNALS"
-    [timed]="$BULLMQ $INTERNALS"
+    [system]="$BULLMQ $INTERNALS $EXCUSES"
+    [timed]="$BULLMQ $INTERNALS $EXCUSES"
     [counts]="$BULLMQ $MANUAL $TESTS $EXCUSES"
     [pure]="$BULLMQ"
     [seeds]="$BULLMQ $MANUAL $TESTS $FIGURES $EXCUSES"
-    [clients]="$BULLMQ $NOTES docs/internals/[!b]*" # a test compares a table with benchmarks.md
+    [clients]="$BULLMQ $NOTES docs/internals/[!b]* $EXCUSES" # a test compares a table with benchmarks.md
     [restless]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES/bullmq.toml"
-    [bullmq]="$INTERNALS $TESTS $FIGURES"
+    [bullmq]="$INTERNALS $TESTS $FIGURES $EXCUSES/[!b]*"
     [servers]="$BULLMQ"
     [lowest]="$BULLMQ $INTERNALS $FIGURES $EXCUSES"
     [newest]="$BULLMQ"
