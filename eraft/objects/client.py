@@ -32,6 +32,7 @@ from eraft.objects.machine import ObjectMachine, ObjectMachines, Run
 from eraft.objects.outcomes import Outcome
 from eraft.objects.replicated import Replicated
 from eraft.objects.session import RETRY_PAUSE_S, Session
+from eraft.objects.timeouts import Timeouts
 from eraft.objects.watchers import Lines, Place
 
 T = TypeVar("T")
@@ -60,33 +61,6 @@ class Tenure:
 
 
 tenure: ContextVar[Tenure | None] = ContextVar("eraft.objects.tenure", default=None)
-
-
-@dataclass(slots=True)
-class Timeout:
-    """For how long a call may wait, counted from its beginning.
-
-    The first wait of the call's own method sets the limit for good. If a guard waits before that,
-    the guard's limit holds in the meantime.
-    """
-
-    began_s: float
-    limit_s: float | None
-    is_final: bool
-
-    @property
-    def deadline_s(self) -> float:
-        return inf if self.limit_s is None else self.began_s + self.limit_s
-
-    def follow(self, run: Run) -> None:
-        """Called with each dry run that waits."""
-        if not self.is_final and not run.waits_at_guard:
-            self.limit_s = run.outcome.timeout_s
-            self.is_final = True
-
-    def check(self, now_s: float) -> None:
-        if now_s >= self.deadline_s:
-            raise TimeoutError(f"the call has waited for {self.limit_s:g} s, and has no effect")
 
 
 class Client:
@@ -128,10 +102,9 @@ class Client:
 
     async def call(self, request: bytes, writes: bool) -> Any:
         """Carry out a call. Return the method's value, or raise its exception."""
-        began_s = asyncio.get_running_loop().time()
         outcome = await self._attempt(request, writes)
         if outcome.waits:
-            outcome = await self._wait_and_repeat(request, writes, outcome, began_s)
+            outcome = await self._wait_and_repeat(request, writes, outcome)
         return outcome.result()
 
     def _attempt(self, request: bytes, writes: bool) -> Awaitable[Outcome]:
@@ -175,24 +148,32 @@ class Client:
 
     # Calls that wait
 
-    async def _wait_and_repeat(
-        self, request: bytes, writes: bool, outcome: Outcome, began_s: float
-    ) -> Outcome:
+    async def _wait_and_repeat(self, request: bytes, writes: bool, outcome: Outcome) -> Outcome:
         loop = asyncio.get_running_loop()
-        is_guarded = bool(Call.decode(request).guards)
-        # An outcome does not say whether a guard or the method has waited. Only a dry run does.
-        timeout = Timeout(began_s, outcome.timeout_s, is_final=not is_guarded)
+        timeouts = Timeouts()
+        timeouts.follow(request, outcome, loop.time())
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
-        shares_line = writes and not is_guarded
-        line = self._line_of(request, outcome.timeout_s) if shares_line else object()
+        shares_line = writes and not Call.decode(request).guards
+        line = self._line_of(request, outcome.waiting.timeout_s) if shares_line else object()
         with self._lines.joined(line) as place:
-            while outcome.waits:
-                timeout.check(loop.time())
-                await self._wait(request, place, timeout)
-                outcome = await self._attempt(self._with_present_guards(request), writes)
-        return outcome
+            while True:
+                timeouts.check(loop.time())
+                await self._wait(request, place, timeouts)
+                request = self._with_present_guards(request)
+                outcome = await self._attempt(request, writes)
+                if not outcome.waits:
+                    return outcome
+                self._follow(request, outcome, place, timeouts)
+
+    def _follow(self, request: bytes, outcome: Outcome, place: Place, timeouts: Timeouts) -> None:
+        """Called with each further run that waits."""
+        before_s = timeouts.deadline_s
+        timeouts.follow(request, outcome, asyncio.get_running_loop().time())
+        # The other calls of the line see no changes, and would not learn of their new timeouts.
+        if timeouts.deadline_s < before_s and place.is_first:
+            self._machines.watchers.wake(place.others)
 
     def _line_of(self, request: bytes, timeout_s: float | None) -> bytes:
         """Return what equal calls have in common. Their timeouts may differ, as for a deadline.
@@ -211,7 +192,7 @@ class Client:
         """Return the call without the guards whose `with` blocks have ended while it waited."""
         return Call.decode(request)._replace(guards=guards.active(self)).encode()
 
-    async def _wait(self, request: bytes, place: Place, timeout: Timeout) -> None:
+    async def _wait(self, request: bytes, place: Place, timeouts: Timeouts) -> None:
         """Wait until a call that has just run is worth repeating, or raise TimeoutError."""
         loop = asyncio.get_running_loop()
         # The group's clock is at least `ahead_s` ahead of the loop's. With that, a time of the
@@ -231,11 +212,11 @@ class Client:
                 if not run.outcome.waits or loop.time() >= due_s:
                     return
                 self._check_allowed()
-                timeout.follow(run)
-                timeout.check(looked_s)
+                self._follow(request, run.outcome, place, timeouts)
+                timeouts.check(looked_s)
                 # Only the first call of a line wakes at `due_s`. The others are woken when a call
                 # leaves the line.
-                pause_s = min(timeout.deadline_s, due_s if place.is_first else inf) - loop.time()
+                pause_s = min(timeouts.deadline_s, due_s if place.is_first else inf) - loop.time()
                 await asyncio.wait([wakeup], timeout=min(max(pause_s, 0), _LOOK_AGAIN_S))
             finally:
                 wakeup.cancel()

@@ -26,7 +26,7 @@ from eraft.errors import StorageError
 from eraft.node.replica.isolation import CannotApply
 from eraft.node.shards.stamped_replica import StampedMachines
 from eraft.objects.entries import FORMAT, TICK, Call, Entry
-from eraft.objects.outcomes import Outcome
+from eraft.objects.outcomes import Outcome, Waiting
 from eraft.objects.replicated import Method, Replicated
 from eraft.objects.stored_sessions import StoredSessions
 from eraft.objects.transaction import Changes, Transaction, Wait
@@ -43,8 +43,6 @@ class Run(NamedTuple):
     changes: Changes | None = None
     until: float | None = None
     """The time at which a waiting call runs again even without a change, None for never."""
-    waits_at_guard: bool = False
-    """Whether a guard has called `wait`, so that the call's own method has not run."""
 
 
 class ObjectMachine:
@@ -128,8 +126,8 @@ class ObjectMachine:
                 # Context variables, such as the precision of `decimal`, differ between members.
                 return Context().run(self._run, request, transaction)
             except Wait as wait:
-                outcome = Outcome.of_wait(wait.timeout_s)
-                return Run(outcome, transaction, until=wait.until, waits_at_guard=wait.is_of_guard)
+                outcome = Outcome.of_wait(Waiting(wait.timeout_s, wait.guard_index))
+                return Run(outcome, transaction, until=wait.until)
             except (CannotApply, MemoryError, StorageError):
                 raise
             except Exception as error:
@@ -146,12 +144,12 @@ class ObjectMachine:
         if request == TICK:
             return Run(Outcome.of_value(None), transaction)
         call = Call.decode(request)
-        try:
-            for guard in map(Call.decode, call.guards):
+        for index, guard in enumerate(map(Call.decode, call.guards)):
+            try:
                 transaction.read(partial(self._invoke, guard, self._method(guard), transaction))
-        except Wait as wait:
-            wait.is_of_guard = True
-            raise
+            except Wait as wait:
+                wait.guard_index = index
+                raise
         method = self._method(call)
         transaction.is_read_only = not method.writes
         outcome = Outcome.of_value(self._invoke(call, method, transaction))

@@ -2,7 +2,7 @@
 
     "v" VALUE                                  the method has returned the value
     "e" [module, class, [argument, ...], {attribute: value}]   it has raised that exception
-    "w" TIMEOUT                                it waits, for so many seconds or without a limit
+    "w" [timeout_s, guard_index]               it waits: see `Waiting`
 
 `ObjectMachine` makes an `Outcome` for each call, and `StoredSessions` keeps those of the last
 batch. Usually the caller's member has run the method itself, so the caller gets the original
@@ -27,6 +27,15 @@ _ERROR_TEXT_CHARS: Final = 1000
 """
 
 
+class Waiting(NamedTuple):
+    """Who has called `wait` in a run, and with which timeout."""
+
+    timeout_s: float | None
+    """None if the wait has no limit."""
+    guard_index: int | None
+    """The position of the waiting guard among those of the call. None if the method waits."""
+
+
 class Outcome(NamedTuple):
     """What a method has returned or raised, or that it waits."""
 
@@ -48,18 +57,17 @@ class Outcome(NamedTuple):
         return cls(_ERROR + encoding.encode(described), error)
 
     @classmethod
-    def of_wait(cls, timeout_s: float | None) -> Outcome:
-        return cls(_WAITS + encoding.encode(timeout_s))
+    def of_wait(cls, waiting: Waiting) -> Outcome:
+        return cls(_WAITS + encoding.encode([*waiting]))
 
     @property
     def waits(self) -> bool:
         return self.stored.startswith(_WAITS)
 
     @property
-    def timeout_s(self) -> float | None:
-        """The maximum time for which the call may wait, None for no limit."""
-        timeout_s: float | None = encoding.decode(self.stored[1:])
-        return timeout_s
+    def waiting(self) -> Waiting:
+        """The details of an outcome that `waits`."""
+        return Waiting(*encoding.decode(self.stored[1:]))
 
     @property
     def value_bytes(self) -> int:

@@ -141,7 +141,8 @@ class Replicated:
 
         Args:
             until: A time like `now`, at which it is called again even without a change.
-            timeout_s: The caller gets TimeoutError once its call has waited for so long.
+            timeout_s: The caller gets TimeoutError if its call still waits so many seconds from
+                now. A later wait of the same call cannot extend that time.
         """
         self._transaction.uses_time |= until is not None
         raise Wait(_seconds("until", until), _seconds("timeout_s", timeout_s))

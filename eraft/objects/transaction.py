@@ -24,7 +24,7 @@ class Wait(BaseException):
     def __init__(self, until: float | None, timeout_s: float | None) -> None:
         self.until = until
         self.timeout_s = timeout_s
-        self.is_of_guard = False
+        self.guard_index: int | None = None
 
 
 class Changes(NamedTuple):

@@ -91,6 +91,10 @@ class Place:
     def is_first(self) -> bool:
         return next(iter(self._line), None) is self
 
+    @property
+    def others(self) -> list[Place]:
+        return [it for it in self._line if it is not self]
+
 
 def _wake(wakeups: Iterable[Future[None]]) -> None:
     for wakeup in wakeups:

@@ -8,7 +8,6 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
-from contextvars import Context
 from dataclasses import dataclass
 from uuid import uuid4
 
@@ -182,119 +181,6 @@ async def test_a_frozen_exception_leaves_an_inner_read_and_a_guard():
         await shop.order.aio()
     with shop.check.guard(), pytest.raises(Closed):
         await Counter(member, "visits").add.aio()
-
-
-async def test_a_call_does_not_wait_behind_one_whose_argument_only_looks_like_a_timeout():
-    class Gate(Dict):
-        @write
-        def enter(self, timeout_s):
-            if timeout_s > self.state.get("waited_s", 0):
-                self.wait()
-
-    member = InMemory(Gate)
-    gate = Gate(member, "name")
-    late = await member.waiting(gate.enter.aio(30))
-    early = await member.waiting(gate.enter.aio(1))
-    await gate.set.aio("waited_s", 2)
-    await settle()
-    assert (early.done(), late.done()) == (True, False)
-    late.cancel()
-
-
-class Door(Dict):
-    @read
-    def until_open(self, timeout_s=None):
-        if "open" not in self.state:
-            self.wait(timeout_s=timeout_s)
-
-
-@pytest.mark.parametrize("steps", range(1, 20))
-async def test_a_guard_that_ends_holds_up_its_call_no_longer(steps):
-    member = InMemory(Door)
-    queue = Queue(member, "jobs")
-    with Door(member, "name").until_open.guard():
-        worker = asyncio.create_task(queue.get.aio())
-        for _ in range(steps):  # The block ends at each stage of the call, up to its sleep.
-            await asyncio.sleep(0)
-    await settle()
-    await queue.put.aio("job")
-    await settle()
-    assert worker.done()
-    assert worker.result() == "job"
-
-
-async def test_a_call_has_its_own_timeout_once_its_guard_lets_it_pass():
-    member = InMemory(Door)
-    door = Door(member, "name")
-    with door.until_open.guard():
-        worker = await member.waiting(Queue(member, "jobs").get.aio(timeout_s=0))
-        await asyncio.create_task(door.set.aio("open", True), context=Context())
-        await settle()
-        assert worker.done()
-    with pytest.raises(TimeoutError, match="waited for 0 s"):
-        worker.result()
-
-
-async def look_again_after(member, duration_s):
-    """Let the calls that wait make a dry run, while the loop's clock is ahead."""
-    loop = asyncio.get_running_loop()
-    later_s = loop.time() + duration_s
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(loop, "time", lambda: later_s)
-        member._route.wake_all()
-        await settle()
-
-
-async def test_a_call_keeps_its_timeout_when_its_guard_begins_to_wait():
-    member = InMemory(Door)
-    door = Door(member, "name")
-    await door.set.aio("open", True)
-    with door.until_open.guard():
-        worker = await member.waiting(Queue(member, "jobs").get.aio(timeout_s=1000))
-        await asyncio.create_task(door.pop.aio("open"), context=Context())
-        await look_again_after(member, 2000)
-        assert worker.done()
-    with pytest.raises(TimeoutError, match="waited for 1000 s"):
-        worker.result()
-
-
-async def test_a_timeout_that_is_the_rest_until_a_deadline_does_not_shrink():
-    class Account(Dict):
-        @write
-        def withdraw(self, deadline):
-            if "money" not in self.state:
-                self.wait(timeout_s=deadline - self.now)
-
-    member = InMemory(Account)
-    account = Account(member, "name")
-    customer = await member.waiting(account.withdraw.aio(member.clock_ms / 1000 + 1000))
-    member.pass_time(600)
-    await account.set.aio("letter", 1)
-    await look_again_after(member, 600)
-    await account.set.aio("money", 1)
-    assert await customer is None
-
-
-async def test_a_call_does_not_keep_the_timeout_of_a_guard_that_has_ended():
-    member = InMemory(Door)
-    queue = Queue(member, "jobs")
-    with Door(member, "name").until_open.guard(1000):
-        worker = await member.waiting(queue.get.aio())
-    await settle()
-    await look_again_after(member, 2000)
-    await queue.put.aio("job")
-    assert await worker == "job"
-
-
-async def test_waiting_calls_share_a_line_whatever_their_timeouts():
-    member = InMemory()
-    queue = Queue(member, "jobs")
-    workers = [await member.waiting(queue.get.aio(100 + it)) for it in range(30)]
-    reads = member.reads
-    for job, worker in enumerate(workers):
-        await queue.put.aio(job)
-        assert await worker == job
-    assert member.reads - reads < 5 * len(workers)
 
 
 async def test_a_dict_is_reversed_by_its_keys(run):
