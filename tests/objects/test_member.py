@@ -226,6 +226,8 @@ async def test_a_call_gives_up_and_says_what_the_cluster_waits_for(tmp_path):
     async with member(tmp_path, 1, free_peers(3), timeout_s=0.2) as one:
         with pytest.raises(TimeoutError):
             await one.ready.aio(timeout_s=0.01)
+        # The member knows what it waits for only after its first tick.
+        await until(lambda: "a majority" in one._host._obstacle)
         for call in (Counter(one, "visits").add, Counter(one, "visits").get):
             with pytest.raises(NotApplied, match="waits for a majority of the members"):
                 await call.aio()
