@@ -64,10 +64,16 @@ class Acceptor:
         loop = asyncio.get_running_loop()
         task = loop.create_task(self._handshake(sock))
         self._handshakes[task] = None
-        task.add_done_callback(lambda task: self._handshakes.pop(task, None))
+        task.add_done_callback(partial(self._on_done, sock))
         if len(self._handshakes) > limits.HANDSHAKES_AT_ONCE:
-            # Not at once: a task closes its socket when it is cancelled, but only if it has begun.
+            # The new tasks run first, because a connection without TLS leaves the count at once.
             loop.call_soon(self._end_oldest)
+
+    def _on_done(self, sock: socket.socket, task: asyncio.Task[None]) -> None:
+        self._handshakes.pop(task, None)
+        # A task that is cancelled before it has begun cannot close its socket by itself.
+        if task.cancelled():
+            sock.close()
 
     def _end_oldest(self) -> None:
         if len(self._handshakes) > limits.HANDSHAKES_AT_ONCE:

@@ -67,6 +67,16 @@ async def test_a_stalled_loop_closes_no_transport_behind_the_back_of_its_protoco
         protocol.transport.close()
 
 
+async def test_a_connection_is_closed_if_its_handshake_has_not_begun():
+    acceptor = Acceptor("admin", asyncio.Protocol, RefusalLog())
+    with socket.socket() as sock:
+        acceptor.accept(sock)
+        handshakes = [*acceptor._handshakes]
+        acceptor.close()
+        await asyncio.wait(handshakes)
+        assert sock.fileno() == -1
+
+
 async def test_a_connection_is_closed_if_its_protocol_cannot_be_made():
     acceptor = Acceptor("admin", lambda: 1 / 0, RefusalLog())
     with socket.socket() as sock:
