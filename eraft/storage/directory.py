@@ -238,6 +238,14 @@ def open_directory(path: str) -> DataDirectory:
             raise
 
 
+def read_cluster_id(path: str) -> str | None:
+    """Return the cluster that the directory belongs to, None if it has no readable identity."""
+    try:
+        return _read_identity(path).cluster_id
+    except (OSError, ConfigError):
+        return None
+
+
 def read_pid(path: str) -> int | None:
     """Return the process id in the directory's pid file, None if there is none."""
     try:

@@ -187,6 +187,7 @@ def run_restart(args: argparse.Namespace) -> int:
     # `check_release` refuses if other nodes still run an incompatible earlier release. It comes
     # before `changing` rewrites cluster.json, which the earlier release must still be able to read.
     known = cluster_file.read(directory(args))
+    cluster_file.check_not_moved(directory(args), known)
     others = [node for node in known.nodes if node is not known.node(args.name)]
     cluster_nodes.check_release(others)
     with cluster_file.changing(directory(args)) as cluster:

@@ -20,7 +20,7 @@ import orjson
 
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError
-from eraft.storage.directory import read_pid
+from eraft.storage.directory import read_cluster_id, read_pid
 from eraft.tools.cluster_client import config_table, credentials
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.failures import CommandFailed, restated
@@ -180,6 +180,36 @@ def _parse(path: Path, values: Any) -> Cluster:
         raise ConfigError(f"{path} is damaged: {type(error).__name__}: {error}") from None
 
 
+def check_not_moved(directory: Path, cluster: Cluster) -> None:
+    """Raise ConfigError if the directory has been moved or copied.
+
+    cluster.json has absolute paths. So a command would start or delete whatever is at the old
+    place, or would make empty nodes there. Commands that only stop or ask nodes need no check.
+    """
+    for node in cluster.nodes:
+        here = directory / node.name
+        named = Path(node.data_dir)
+        repoint = f"replace {named.parent} everywhere in {directory / FILE}"
+        if read_cluster_id(node.data_dir) not in (cluster.cluster_id, None):
+            raise ConfigError(
+                f"{FILE} names {named}, which belongs to another cluster. If you have moved or"
+                f" copied this cluster to {directory}, {repoint}"
+            )
+        if not here.is_dir():
+            continue
+        if not named.exists():
+            raise ConfigError(
+                f"{directory} has been moved from {named.parent}: move it back, or {repoint}"
+            )
+        if not here.samefile(named):
+            # Either one may be a backup, so only the user knows which one has the newest data.
+            raise ConfigError(
+                f"{node.name} has two directories: {here}, and {named}, which {FILE} names."
+                f" Keep both until you know which one has the data that you want. To use {here},"
+                f" {repoint}. To use {named}, rename {here}"
+            )
+
+
 def discard(directory: Path, cluster: Cluster) -> None:
     """Remove everything that belongs to a cluster whose nodes are stopped."""
     for node in cluster.nodes:
@@ -217,7 +247,7 @@ def changing_members(directory: Path) -> Iterator[Cluster]:
     update the states of the nodes in the file. CommandFailed while another
     command adds or removes nodes.
     """
-    read(directory)  # as in `changing`, only for its error
+    check_not_moved(directory, read(directory))  # fail before the lock file is made
     with locked(directory, MEMBERS_LOCK):
         cluster = read(directory)
         try:

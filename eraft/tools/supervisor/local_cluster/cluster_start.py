@@ -102,7 +102,7 @@ def known_cluster(directory: Path, flags: StartFlags) -> Cluster | None:
     if not cluster_file.exists(directory):
         return None
     cluster = cluster_file.read(directory)
-    check_not_moved(directory, cluster)
+    cluster_file.check_not_moved(directory, cluster)
     try:
         check_same(cluster, flags)
     except ConfigError:
@@ -112,30 +112,6 @@ def known_cluster(directory: Path, flags: StartFlags) -> Cluster | None:
         cluster_file.discard(directory, cluster)
         return None
     return cluster
-
-
-def check_not_moved(directory: Path, cluster: Cluster) -> None:
-    """Raise ConfigError if the directory has been moved or copied.
-
-    cluster.json has absolute paths. So a start would use the data of the original, or would make
-    empty nodes at the old place.
-    """
-    for node in cluster.nodes:
-        here = directory / node.name
-        stored = Path(node.data_dir)
-        if not here.is_dir():
-            continue
-        repoint = f"replace {stored.parent} everywhere in {directory / cluster_file.FILE}"
-        if not stored.exists():
-            raise ConfigError(
-                f"{directory} has been moved from {stored.parent}: move it back, or {repoint}"
-            )
-        if not here.samefile(stored):
-            raise ConfigError(
-                f"{node.name} has data in two places. It has so far used {stored}: to go on with"
-                f" that, move {here} away. To use {here} instead, which lacks the writes since it"
-                f" was copied or moved, {repoint}"
-            )
 
 
 def check_empty(directory: Path) -> None:

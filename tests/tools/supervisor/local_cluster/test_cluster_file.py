@@ -292,16 +292,40 @@ def test_a_moved_cluster_is_not_started_without_its_data(cli, tmp_path):
         assert cluster_start.known_cluster(directory, given()) is not None
 
 
-def test_a_copied_cluster_says_where_its_newest_data_is(cli, tmp_path):
+@pytest.mark.parametrize("name", ["n1", "n2"])
+def test_a_copied_cluster_names_both_directories(cli, tmp_path, name):
     original, copy = tmp_path / "original", tmp_path / "copy"
     original.mkdir()
     cluster_file.write(original, cluster_start.new_cluster(original, given(base_port=9000)))
-    (original / "n1").mkdir()
+    (original / name).mkdir()
     shutil.copytree(original, copy)
     result = cli("cluster", "start", "--dir", copy)
-    assert (result.status, f"has so far used {original / 'n1'}" in result.err) == (2, True)
-    (copy / "n1").rename(tmp_path / "away")
-    assert cluster_start.known_cluster(copy, given()).nodes[0].data_dir == str(original / "n1")
+    assert result.status == 2
+    assert f"two directories: {copy / name}, and {original / name}, which" in result.err
+    (copy / name).rename(tmp_path / "away")
+    assert cluster_start.known_cluster(copy, given()).node(name).data_dir == str(original / name)
+
+
+def make_formatted(directory):
+    directory.mkdir()
+    flags = given(nodes=1, base_port=9000, segment_size_bytes=4194304)
+    cluster = cluster_start.new_cluster(directory, flags)
+    cluster_start.format_nodes(cluster)
+    cluster_file.write(directory, cluster)
+
+
+@pytest.mark.parametrize("words", [["start"], ["restart", "n1"], ["remove-node", "n1"]])
+def test_a_moved_cluster_leaves_a_new_one_at_its_old_place_alone(cli, tmp_path, words):
+    place, aside = tmp_path / "data", tmp_path / "data.old"
+    make_formatted(place)
+    place.rename(aside)
+    make_formatted(place)
+    result = cli("cluster", *words, "--dir", aside)
+    assert result.status == 2
+    assert f"{place / 'n1'}, which belongs to another cluster" in result.err
+    (aside / "n1").rename(tmp_path / "away")
+    assert cli("cluster", *words, "--dir", aside).err == result.err
+    assert cluster_start.known_cluster(place, given()) is not None
 
 
 def test_a_slow_start_says_what_it_waits_for(cluster, tmp_path, capsys, monkeypatch):
