@@ -102,9 +102,10 @@ class Client:
 
     async def call(self, request: bytes, writes: bool) -> Any:
         """Carry out a call. Return the method's value, or raise its exception."""
+        began_s = asyncio.get_running_loop().time()
         outcome = await self._attempt(request, writes)
         if outcome.waits:
-            outcome = await self._wait_and_repeat(request, writes, outcome)
+            outcome = await self._wait_and_repeat(request, writes, outcome, began_s)
         return outcome.result()
 
     def _attempt(self, request: bytes, writes: bool) -> Awaitable[Outcome]:
@@ -148,10 +149,12 @@ class Client:
 
     # Calls that wait
 
-    async def _wait_and_repeat(self, request: bytes, writes: bool, outcome: Outcome) -> Outcome:
+    async def _wait_and_repeat(
+        self, request: bytes, writes: bool, outcome: Outcome, began_s: float
+    ) -> Outcome:
         loop = asyncio.get_running_loop()
         timeouts = Timeouts()
-        timeouts.follow(request, outcome, loop.time())
+        timeouts.follow(request, outcome, began_s)
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
@@ -162,18 +165,20 @@ class Client:
                 timeouts.check(loop.time())
                 await self._wait(request, place, timeouts)
                 request = self._with_present_guards(request)
+                began_s = loop.time()
                 outcome = await self._attempt(request, writes)
                 if not outcome.waits:
                     return outcome
-                self._follow(request, outcome, place, timeouts)
+                self._follow(request, outcome, began_s, place, timeouts)
 
-    def _follow(self, request: bytes, outcome: Outcome, place: Place, timeouts: Timeouts) -> None:
+    def _follow(
+        self, request: bytes, outcome: Outcome, began_s: float, place: Place, timeouts: Timeouts
+    ) -> None:
         """Called with each further run that waits."""
-        before_s = timeouts.deadline_s
-        timeouts.follow(request, outcome, asyncio.get_running_loop().time())
         # The other calls of the line see no changes, and would not learn of their new timeouts.
-        if timeouts.deadline_s < before_s and place.is_first:
+        if place.is_first and outcome.waiting != timeouts.last_wait:
             self._machines.watchers.wake(place.others)
+        timeouts.follow(request, outcome, began_s)
 
     def _line_of(self, request: bytes, timeout_s: float | None) -> bytes:
         """Return what equal calls have in common. Their timeouts may differ, as for a deadline.
@@ -212,7 +217,7 @@ class Client:
                 if not run.outcome.waits or loop.time() >= due_s:
                     return
                 self._check_allowed()
-                self._follow(request, run.outcome, place, timeouts)
+                self._follow(request, run.outcome, looked_s, place, timeouts)
                 timeouts.check(looked_s)
                 # Only the first call of a line wakes at `due_s`. The others are woken when a call
                 # leaves the line.

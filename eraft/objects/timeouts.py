@@ -3,16 +3,17 @@
 A method and its guards run again and again while their call waits, and each run may give `wait`
 another `timeout_s`. The `Client` shows the outcome of each such run to the call's `Timeouts`.
 
-A timeout counts from the run that has given it, and the one that ends first holds. So a method may
-give the same number each time, or the time that is left until a deadline. A timeout of the method
-lasts for the whole call. One of a guard lasts only while that guard holds the call up.
+A timeout counts from the beginning of the run that has given it, and the one that ends first holds.
+So a method may give the same number each time, or the time that is left until a deadline. A timeout
+of the method lasts for the whole call. One of a guard lasts only while that guard holds the call
+up.
 """
 
 from math import inf
 from typing import Final, NamedTuple
 
 from eraft.objects.entries import Call
-from eraft.objects.outcomes import Outcome
+from eraft.objects.outcomes import Outcome, Waiting
 
 
 class _Timeout(NamedTuple):
@@ -27,6 +28,7 @@ class Timeouts:
     """Decides when one waiting call gives up. Its times are those of the member's event loop."""
 
     def __init__(self) -> None:
+        self.last_wait: Waiting | None = None
         self._of_method = _NEVER
         self._of_guard = _NEVER
         self._guard: bytes | None = None
@@ -36,10 +38,11 @@ class Timeouts:
     def deadline_s(self) -> float:
         return self._earliest().deadline_s
 
-    def follow(self, request: bytes, outcome: Outcome, now_s: float) -> None:
+    def follow(self, request: bytes, outcome: Outcome, began_s: float) -> None:
         """Called with each run of the call that waits, whether it was a real or a dry run."""
-        timeout_s, guard_index = outcome.waiting
-        given = _NEVER if timeout_s is None else _Timeout(now_s + timeout_s, timeout_s)
+        self.last_wait = outcome.waiting
+        timeout_s, guard_index = self.last_wait
+        given = _NEVER if timeout_s is None else _Timeout(began_s + timeout_s, timeout_s)
         # An index cannot identify a guard across runs, because guards end while the call waits.
         guard = None if guard_index is None else Call.decode(request).guards[guard_index]
         if guard != self._guard:

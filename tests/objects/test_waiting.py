@@ -184,6 +184,34 @@ async def test_all_calls_of_a_line_get_the_timeout_of_a_later_wait(pass_time):
     assert all(map(has_timed_out, customers))
 
 
+async def test_a_latecomer_gets_the_timeout_that_the_first_call_has_already(pass_time):
+    member = InMemory(Shop)
+    shop = Shop(member, "name")
+    await shop.set.aio("open", True)
+    first = await member.waiting(shop.buy.aio(None, 1000))
+    await shop.pop.aio("open")
+    await settle()
+    second = await member.waiting(shop.buy.aio(None, 1000))
+    await shop.set.aio("open", True)
+    await pass_time(member, 1100)
+    assert all(map(has_timed_out, (first, second)))
+
+
+async def test_a_slow_first_attempt_counts_for_the_timeout(monkeypatch):
+    member, loop = InMemory(), asyncio.get_running_loop()
+    apply_entry = member.apply
+    later_s = loop.time() + 2
+
+    def apply_late(payload):
+        monkeypatch.setattr(loop, "time", lambda: later_s)
+        return apply_entry(payload)
+
+    member.apply = apply_late
+    worker = asyncio.create_task(Queue(member, "jobs").get.aio(timeout_s=1))
+    await settle()
+    assert has_timed_out(worker)
+
+
 @pytest.mark.parametrize(("first_s", "second_s"), [(None, 1000), (1000, None)])
 async def test_a_guards_timeout_applies_only_while_it_waits(pass_time, first_s, second_s):
     member = InMemory(Door)
