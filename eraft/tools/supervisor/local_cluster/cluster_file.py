@@ -184,19 +184,15 @@ def check_not_moved(directory: Path, cluster: Cluster) -> None:
     """Raise ConfigError if the directory has been moved or copied.
 
     cluster.json has absolute paths. So a command would start or delete whatever is at the old
-    place, or would make empty nodes there. Commands that only stop or ask nodes need no check.
+    place, or would make empty nodes there.
     """
+    _check_not_replaced(directory, cluster)
     for node in cluster.nodes:
         here = directory / node.name
         named = Path(node.data_dir)
-        repoint = f"replace {named.parent} everywhere in {directory / FILE}"
-        if read_cluster_id(node.data_dir) not in (cluster.cluster_id, None):
-            raise ConfigError(
-                f"{FILE} names {named}, which belongs to another cluster. If you have moved or"
-                f" copied this cluster to {directory}, {repoint}"
-            )
         if not here.is_dir():
             continue
+        repoint = _how_to_repoint(directory, node)
         if not named.exists():
             raise ConfigError(
                 f"{directory} has been moved from {named.parent}: move it back, or {repoint}"
@@ -208,6 +204,25 @@ def check_not_moved(directory: Path, cluster: Cluster) -> None:
                 f" Keep both until you know which one has the data that you want. To use {here},"
                 f" {repoint}. To use {named}, rename {here}"
             )
+
+
+def _check_not_replaced(directory: Path, cluster: Cluster) -> None:
+    """Raise ConfigError if another cluster is at the paths that cluster.json names.
+
+    A moved cluster can still be stopped. But here the signals would reach the other one's nodes.
+    """
+    for node in cluster.nodes:
+        if read_cluster_id(node.data_dir) not in (cluster.cluster_id, None):
+            raise ConfigError(
+                f"{FILE} names {node.data_dir}, which belongs to another cluster. If you have moved"
+                f" or copied this cluster to {directory}, {_how_to_repoint(directory, node)}"
+            )
+
+
+def _how_to_repoint(directory: Path, node: NodeEntry) -> str:
+    # Without the slashes, the replacement of `try` would also change `try-certs`.
+    old = Path(node.data_dir).parent
+    return f"replace {old}/ with {directory}/ everywhere in {directory / FILE}"
 
 
 def discard(directory: Path, cluster: Cluster) -> None:
@@ -230,7 +245,7 @@ def write(directory: Path, cluster: Cluster) -> None:
 @contextlib.contextmanager
 def changing(directory: Path) -> Iterator[Cluster]:
     """Lock the cluster in the directory, yield it, and write it back, also after an error."""
-    read(directory)  # if there is no cluster, fail before the lock file is made
+    _check_not_replaced(directory, read(directory))  # fail before the lock file is made
     with locked(directory):
         cluster = read(directory)
         try:

@@ -284,9 +284,12 @@ def test_a_moved_cluster_is_not_started_without_its_data(cli, tmp_path):
     old.rename(new)
     result = cli("cluster", "start", "--dir", new)
     assert (result.status, f"moved from {old}" in result.err) == (2, True)
+    assert cli("cluster", "restart", "n1", "--dir", new).err == result.err
+    assert cli("cluster", "stop", "--dir", new).status == 0
     assert not old.exists()
+    assert f"replace {old}/ with {new}/ " in result.err
     file = new / "cluster.json"
-    file.write_text(file.read_text().replace(str(old), str(new)))
+    file.write_text(file.read_text().replace(f"{old}/", f"{new}/"))
     old.symlink_to(new)
     for directory in (new, old):
         assert cluster_start.known_cluster(directory, given()) is not None
@@ -314,7 +317,7 @@ def make_formatted(directory):
     cluster_file.write(directory, cluster)
 
 
-@pytest.mark.parametrize("words", [["start"], ["restart", "n1"], ["remove-node", "n1"]])
+@pytest.mark.parametrize("words", [["start"], ["stop"], ["remove-node", "n1"]])
 def test_a_moved_cluster_leaves_a_new_one_at_its_old_place_alone(cli, tmp_path, words):
     place, aside = tmp_path / "data", tmp_path / "data.old"
     make_formatted(place)
