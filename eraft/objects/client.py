@@ -165,20 +165,19 @@ class Client:
                 timeouts.check(loop.time())
                 await self._wait(request, place, timeouts)
                 request = self._with_present_guards(request)
-                began_s = loop.time()
                 outcome = await self._attempt(request, writes)
                 if not outcome.waits:
                     return outcome
-                self._follow(request, outcome, began_s, place, timeouts)
+                self._follow(request, outcome, place, timeouts)
 
-    def _follow(
-        self, request: bytes, outcome: Outcome, began_s: float, place: Place, timeouts: Timeouts
-    ) -> None:
+    def _follow(self, request: bytes, outcome: Outcome, place: Place, timeouts: Timeouts) -> None:
         """Called with each further run that waits."""
         # The other calls of the line see no changes, and would not learn of their new timeouts.
         if place.is_first and outcome.waiting != timeouts.last_wait:
             self._machines.watchers.wake(place.others)
-        timeouts.follow(request, outcome, began_s)
+        # The run may have stood behind an election. Counted from before that, the time that is left
+        # until a deadline would end too early.
+        timeouts.follow(request, outcome, asyncio.get_running_loop().time())
 
     def _line_of(self, request: bytes, timeout_s: float | None) -> bytes:
         """Return what equal calls have in common. Their timeouts may differ, as for a deadline.
@@ -217,7 +216,7 @@ class Client:
                 if not run.outcome.waits or loop.time() >= due_s:
                     return
                 self._check_allowed()
-                self._follow(request, run.outcome, looked_s, place, timeouts)
+                self._follow(request, run.outcome, place, timeouts)
                 timeouts.check(looked_s)
                 # Only the first call of a line wakes at `due_s`. The others are woken when a call
                 # leaves the line.

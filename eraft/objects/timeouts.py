@@ -3,10 +3,10 @@
 A method and its guards run again and again while their call waits, and each run may give `wait`
 another `timeout_s`. The `Client` shows the outcome of each such run to the call's `Timeouts`.
 
-A timeout counts from the beginning of the run that has given it, and the one that ends first holds.
-So a method may give the same number each time, or the time that is left until a deadline. A timeout
-of the method lasts for the whole call. One of a guard lasts only while that guard holds the call
-up.
+The timeout of the first run counts from the beginning of the call. That of a later run counts from
+the end of that run. The timeout that ends first holds. So a method may give the same number each
+time, or the time that is left until a deadline. A timeout of the method lasts for the whole call.
+One of a guard lasts only while that guard holds the call up.
 """
 
 from math import inf
@@ -38,11 +38,11 @@ class Timeouts:
     def deadline_s(self) -> float:
         return self._earliest().deadline_s
 
-    def follow(self, request: bytes, outcome: Outcome, began_s: float) -> None:
+    def follow(self, request: bytes, outcome: Outcome, since_s: float) -> None:
         """Called with each run of the call that waits, whether it was a real or a dry run."""
         self.last_wait = outcome.waiting
         timeout_s, guard_index = self.last_wait
-        given = _NEVER if timeout_s is None else _Timeout(began_s + timeout_s, timeout_s)
+        given = _NEVER if timeout_s is None else _Timeout(since_s + timeout_s, timeout_s)
         # An index cannot identify a guard across runs, because guards end while the call waits.
         guard = None if guard_index is None else Call.decode(request).guards[guard_index]
         if guard != self._guard:

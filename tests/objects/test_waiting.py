@@ -150,6 +150,28 @@ async def test_the_rest_until_a_deadline_is_not_cut_by_a_guards_wait(pass_time):
         assert has_timed_out(customer)
 
 
+async def test_the_rest_until_a_deadline_is_not_cut_by_a_slow_dry_run(pass_time):
+    member = InMemory(Account)
+    account = Account(member, "name")
+    customer = await member.waiting(account.withdraw.aio(member.clock_ms / 1000 + 1000))
+    read_replica = member.read
+    is_elected = asyncio.Event()
+
+    async def read_after_election(gid, function):
+        await is_elected.wait()
+        return await read_replica(gid, function)
+
+    member.read = read_after_election
+    member._route.wake_all()
+    await pass_time(member, 600)
+    await account.set.aio("letter", 1)
+    is_elected.set()
+    await pass_time(member, 300)
+    assert not customer.done()
+    await pass_time(member, 200)
+    assert has_timed_out(customer)
+
+
 class Shop(Dict):
     @write
     def buy(self, closed_s, sold_out_s):
