@@ -6,13 +6,13 @@ import shutil
 from contextlib import suppress
 from typing import Any
 
-from redis import Redis
+from redis import Redis, RedisError
 
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.tools.archive.contents import Archive, Unrestorable
 from eraft.tools.archive.stores import open_store
 from eraft.tools.times import now_ms
-from tests.chaos.operating.application import Application
+from tests.chaos.operating.application import Address, Application, connect
 from tests.chaos.operating.site import Site
 from tests.cli.local import Local, wait_until
 from tests.cluster.archives import ok
@@ -63,6 +63,8 @@ def _extract(site: Site, application: Application) -> dict[str, Any] | None:
 
     They can, as a job returns seconds after the death of its node.
     """
+    # A backup has a job in its queue until its pop is confirmed, and the cluster does not.
+    wait_until(lambda: _are_pops_confirmed(site), "all pops are confirmed, or taken back")
     before = application.served(contents)
     asked_ms = now_ms()
     revision = max(it.get("users_revision", 0) for it in site.status()["nodes"])
@@ -73,6 +75,19 @@ def _extract(site: Site, application: Application) -> dict[str, Any] | None:
     ok("archive", "extract", site.archive, backup, "--latest")
     is_same = application.served(contents) == before and runs == application.runs
     return before if is_same else None
+
+
+def _are_pops_confirmed(site: Site) -> bool:
+    """Ask all nodes, because each one counts the pops of the groups that it leads."""
+    with suppress(RedisError):
+        addresses = [address for machine in site.running for address in machine.clients]
+        return not any(map(_count_unconfirmed_pops, addresses))
+    return False
+
+
+def _count_unconfirmed_pops(address: Address) -> int:
+    with connect(address) as client:
+        return client.info("clients")["tickets_undelivered"]
 
 
 def _has(site: Site, time_ms: int, revision: int) -> bool:
