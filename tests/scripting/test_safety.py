@@ -26,6 +26,12 @@ only_compiled = pytest.mark.skipif(
 )
 
 
+@pytest.fixture
+def ample_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the limit on CPU time from stopping a script on a slow machine, or under a sanitizer."""
+    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
+
+
 def run(lua: Lua, source: str, *args: bytes) -> resp.Reply:
     return lua.run(Script.of(source.encode("latin-1")), [], [*args], lambda words: b"x")
 
@@ -142,6 +148,7 @@ def test_arguments_with_equal_hashes_take_less_than_a_second() -> None:
 
 
 @pytest.mark.system
+@pytest.mark.usefixtures("ample_time")
 def test_what_does_not_fit_into_memory_never_comes_to_lua() -> None:
     large = b"x" * 17 * limits.MIB
     lua = Lua()
@@ -162,19 +169,21 @@ def test_what_does_not_fit_into_memory_never_comes_to_lua() -> None:
 
 
 @pytest.mark.parametrize("use", ["t", "redis.pcall(unpack(t))", "{{ok = s}, t}"])
+@pytest.mark.usefixtures("ample_time")
 def test_a_string_that_is_used_many_times_takes_no_memory_outside_of_lua(use: str) -> None:
     many = f"local t, s = {{}}, ('x'):rep(1e6) for n = 1, 2000 do t[n] = s end return {use}"
     assert reason(Lua(), many) == "a command or its reply has more than 33554432 bytes"
 
 
+@pytest.mark.usefixtures("ample_time")
 def test_a_command_of_few_words_has_a_size_limit_too() -> None:
     few = "local s = ARGV[1] return redis.call(s, s, s, s, s, s, s, s, s)"
     word = bytes(limits.REPLY_SIZE_BYTES // 9 + 1)
     assert reason(Lua(), few, word) == "a command or its reply has more than 33554432 bytes"
 
 
-def test_a_script_that_leaves_no_memory_does_not_harm_the_next_one(monkeypatch) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill it, too
+@pytest.mark.usefixtures("ample_time")
+def test_a_script_that_leaves_no_memory_does_not_harm_the_next_one() -> None:
     fill = (
         "local t, s = {}, ('x'):rep(2e4) ARGV.x = t "
         "while gcinfo() < 21400 do t[#t + 1] = s:sub(#t) end return #t"
@@ -201,10 +210,8 @@ LIMITS = {
 
 @pytest.mark.parametrize("source", LIMITS)
 @pytest.mark.parametrize("use", ["f()", "pcall(f)", "xpcall(f, type)", "xpcall(error, f)"])
-def test_no_script_catches_a_limit_that_redis_lacks(
-    monkeypatch: pytest.MonkeyPatch, source: str, use: str
-) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
+@pytest.mark.usefixtures("ample_time")
+def test_no_script_catches_a_limit_that_redis_lacks(source: str, use: str) -> None:
     assert LIMITS[source] in reason(Lua(), f"local function f() {source} end {use} return 1")
 
 
@@ -250,8 +257,8 @@ def test_collecting_after_a_script_does_not_fail_at_its_limits(
         "local a = " + "a .. " * 10_000 + "a",
     ],
 )
-def test_deep_recursion_is_an_error(source: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines get that deep, too
+@pytest.mark.usefixtures("ample_time")
+def test_deep_recursion_is_an_error(source: str) -> None:
     lua = Lua()
     assert isinstance(run(lua, source), resp.ReplyError)
     assert run(lua, "return 1") == 1
@@ -278,10 +285,8 @@ def test_a_table_whose_numbers_would_share_a_place_is_refused_at_once() -> None:
 
 
 @only_compiled
-def test_only_numbers_that_would_share_a_place_stop_a_script(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill them, too
+@pytest.mark.usefixtures("ample_time")
+def test_only_numbers_that_would_share_a_place_stop_a_script() -> None:
     lua = Lua()
     assert "10000000 hash collisions" in reason(lua, f"local t = {{}} {CROWDED}")
     for step in ("n", "n * 1024", "1.7e12 + 1000 * n", "n / 7", "n .. ''"):
@@ -373,6 +378,7 @@ def test_compiling_a_long_script_is_stopped_within_a_second() -> None:
         "('x'):gsub('x', function() rawset(redis, 'x', 1) end)",
     ],
 )
+@pytest.mark.usefixtures("ample_time")
 def test_a_script_leaves_nothing_for_the_next_one(change: str) -> None:
     look = (
         "local ok, x = pcall(function() return x end) "
