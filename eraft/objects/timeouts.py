@@ -4,9 +4,12 @@ A method and its guards run again and again while their call waits, and each run
 another `timeout_s`. The `Client` shows the outcome of each such run to the call's `Timeouts`.
 
 The timeout of the first run counts from the beginning of the call. That of a later run counts from
-the end of that run. The timeout that ends first holds. So a method may give the same number each
-time, or the time that is left until a deadline. A timeout of the method lasts for the whole call.
-One of a guard lasts only while that guard holds the call up.
+the end of that run. The timeout that ends first holds, so a method may give the same number each
+time. A timeout of the method lasts for the whole call. One of a guard lasts only while that guard
+holds the call up.
+
+A timeout is a duration on the member's clock. A time of the group's clock belongs in `until`
+instead, because a dry run sees only the time of the last entry.
 """
 
 from math import inf
