@@ -141,8 +141,9 @@ class Replicated:
 
         Args:
             until: A time like `now`, at which it is called again even without a change.
-            timeout_s: The caller gets TimeoutError if its call still waits so many seconds from
-                now. A later wait of the same call cannot extend that time.
+            timeout_s: The caller gets TimeoutError if its call still waits after so many seconds.
+                They count from the beginning of the call, or from this wait if the call has waited
+                before. A later wait cannot extend them. To act at a certain time, use `until`.
         """
         self._transaction.uses_time |= until is not None
         raise Wait(_seconds("until", until), _seconds("timeout_s", timeout_s))
