@@ -1,6 +1,7 @@
 """A job's times, attempts and error, from the values that each library stores for them."""
 
 import json
+import random
 import zlib
 from base64 import b64encode
 from traceback import format_exception
@@ -185,6 +186,18 @@ def test_a_job_that_cannot_be_parsed_is_shown_without_details() -> None:
 def test_a_huge_traceback_of_rq_is_not_decompressed() -> None:
     keys = rq_keys(TRACEBACK + "x" * 100_000)
     assert "too long" in shown("rq", State.FAILED, b"7", keys)["error"]
+
+
+def test_a_traceback_of_rq_that_is_huge_only_when_stored_is_too_long() -> None:
+    noise = b64encode(random.Random(1).randbytes(48_750)).decode()
+    keys = rq_keys(TRACEBACK + noise)
+    assert "too long" in shown("rq", State.FAILED, b"7", keys)["error"]
+
+
+@pytest.mark.parametrize("stored", [b"!!!", b64encode(zlib.compress(TRACEBACK.encode())[:20])])
+def test_a_damaged_traceback_of_rq_leaves_the_error_unknown(stored: bytes) -> None:
+    keys = rq_keys(TRACEBACK) | {"results:7": [[b"1-0", [b"exc_string", stored]]]}
+    assert shown("rq", State.FAILED, b"7", keys) == RQ_TIMES | {"retries_left": 0}
 
 
 @pytest.mark.parametrize("is_chained", [False, True])

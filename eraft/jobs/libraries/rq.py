@@ -138,10 +138,15 @@ def _error_in(results: list[Any]) -> bytes | None:
     """Return the error in the last result of a job. RQ stores a traceback as compressed text."""
     ((_, items),) = results
     fields = dict(zip(items[::2], items[1::2], strict=True))
-    compressed = b64decode(fields[b"exc_string"][:_TRACEBACK_BYTES])
+    stored = fields[b"exc_string"]
+    compressed = b64decode(stored[:_TRACEBACK_BYTES])
     decompressor = zlib.decompressobj()
     traceback = decompressor.decompress(compressed, _TRACEBACK_BYTES)
-    return exception_in(traceback) if decompressor.eof else _TOO_LONG
+    if decompressor.eof:
+        return exception_in(traceback)
+    # A traceback that ends early without having reached the limit is damaged.
+    is_cut = len(stored) > _TRACEBACK_BYTES or len(traceback) == _TRACEBACK_BYTES
+    return _TOO_LONG if is_cut else None
 
 
 def _key(queue: QueueId, kind: bytes) -> bytes:
