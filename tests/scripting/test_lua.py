@@ -3,7 +3,6 @@
 import pytest
 from lupa import lua51
 
-from eraft import limits
 from eraft._impl import resp
 from eraft.scripting import Lua, Script, Stopped
 
@@ -58,8 +57,8 @@ def test_an_exception_of_a_command_ends_the_script_and_comes_out() -> None:
 
 
 @pytest.mark.parametrize("count", [8, 9, 50, 51, 101, 7998])
-def test_a_command_gets_all_its_words(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
+@pytest.mark.usefixtures("ample_time")
+def test_a_command_gets_all_its_words(count: int) -> None:
     words = [b"%d" % n for n in range(count)]
     lua = Lua()
     assert run(lua, "return redis.call('a', unpack(ARGV))", *words) == [b"a", *words]
@@ -107,8 +106,8 @@ def test_scripts_run_with_a_lupa_that_cannot_load_c_functions(
         run(lua, "while true do end")
 
 
-def test_many_and_large_values_pass_both_ways(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
+@pytest.mark.usefixtures("ample_time")
+def test_many_and_large_values_pass_both_ways() -> None:
     lua = Lua()
     many = [b"%d" % n for n in range(10_000)]
     assert run(lua, "return ARGV", *many) == many

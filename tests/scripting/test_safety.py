@@ -26,12 +26,6 @@ only_compiled = pytest.mark.skipif(
 )
 
 
-@pytest.fixture
-def ample_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep the limit on CPU time from stopping a script on a slow machine, or under a sanitizer."""
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
-
-
 def run(lua: Lua, source: str, *args: bytes) -> resp.Reply:
     return lua.run(Script.of(source.encode("latin-1")), [], [*args], lambda words: b"x")
 

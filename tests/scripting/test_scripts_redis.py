@@ -5,7 +5,6 @@ from io import BytesIO
 
 import pytest
 
-from eraft import limits
 from eraft._impl import resp
 from eraft.scripting import Lua, Script
 from tests.scripting.real_redis import reply_of, sent
@@ -454,11 +453,8 @@ def lua() -> Lua:
 
 
 @pytest.mark.parametrize("source", SCRIPTS)
-def test_a_script_gives_the_reply_of_redis(
-    redis: Connection, lua: Lua, source: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)
-
+@pytest.mark.usefixtures("ample_time")
+def test_a_script_gives_the_reply_of_redis(redis: Connection, lua: Lua, source: str) -> None:
     def call(args: list[bytes]) -> resp.Reply:
         return reply_of(redis.execute(*args))
 

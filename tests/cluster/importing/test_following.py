@@ -1,12 +1,9 @@
-"""`eraft import --follow` and append-only files, from real servers into a real cluster."""
+"""`eraft import --follow`, from real servers into a real cluster."""
 
 import json
-import random
 import signal
 import subprocess
-from collections.abc import Iterator
 from contextlib import AbstractContextManager, suppress
-from pathlib import Path
 
 import pytest
 
@@ -21,65 +18,16 @@ from eraft.tools.importer.replay.command_stream import Write
 from eraft.tools.importer.source import parse
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster import migration
+from tests.cluster.importing.moving import Moving, refused_when_it_runs
 from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
-from tests.cluster.nodes import Cluster, running
+from tests.cluster.nodes import running
 from tests.tools.importer.make_dumps import LIBRARY
-from tests.tools.importer.rdb_files import rdb, string
 from tests.tools.importer.servers import free_port
 
 pytestmark = [
     pytest.mark.system,
     pytest.mark.skipif("7.0" not in SERVERS, reason="redis-server is not installed"),
 ]
-
-
-class Moving:
-    """The commands of one move into an empty cluster."""
-
-    def __init__(self, cluster: Cluster, directory: Path, capsys) -> None:
-        self.cluster, self.directory, self._capsys = cluster, directory, capsys
-        self.front = cluster.node("n1")["client"]
-        self._flags = ("--dir", cluster.directory, "--report", directory / "left")
-
-    def follow(self, where: str, *flags: object) -> Following:
-        spool = ("--spool", self.directory / "spool")
-        return Following(self.directory, where, *self._flags, *spool, *flags)
-
-    def run(self, what: object, *flags: object) -> tuple[int, str]:
-        status = main(["import", *map(str, (what, *self._flags, *flags))])
-        return status, "".join(self._capsys.readouterr())
-
-    def cut_over(self, where: str, *flags: object) -> tuple[int, str]:
-        return self.run(
-            f"redis://{where}", "--cut-over", "--spool", self.directory / "spool", *flags
-        )
-
-    def left_out(self) -> list[str]:
-        """Return the keys in the report, each after its database."""
-        lines = (self.directory / "left").read_text().splitlines()
-        return sorted(" ".join(it.split("\t")[:2]) for it in lines)
-
-    def wait_for_writes(self, where: str) -> None:
-        mark = b"%d" % random.getrandbits(60)
-        call(where, "SET", "mark", mark)
-        wait_until(lambda: call(self.front, "GET", "mark") == mark, "the writes have arrived")
-
-
-@pytest.fixture
-def moving(standalone: Cluster, tmp_path: Path, capsys) -> Iterator[Moving]:
-    made = Moving(standalone, tmp_path, capsys)
-    call(made.front, "FLUSHALL")
-    yield made
-    standalone.repair()
-    call(made.front, "FLUSHALL")
-    call(made.front, "FUNCTION", "FLUSH")
-
-
-@pytest.fixture
-def redis(tmp_path: Path) -> Iterator[str]:
-    with source(tmp_path / "redis") as where:
-        call(where, "MSET", "a", "1", "b", "2")
-        yield where
 
 
 @pytest.mark.parametrize("version", SERVERS)
@@ -258,20 +206,6 @@ def test_keys_that_eraft_cannot_follow_are_fetched_or_named(moving, redis, may_r
     else:
         assert moving.left_out() == ['0 "large"', '0 "made"', '3 "a"']
         assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone"]
-
-
-def refused_when_it_runs(redis: str) -> list[tuple[object, ...]]:
-    """Return writes of which the second passes all checks, and fails at eraft."""
-    call(redis, "SET", "large", random.Random(1).randbytes(9_000_000))
-    payload = call(redis, "DUMP", "large")
-    call(redis, "DEL", "large")
-    return [
-        ("SET", "report", "old"),
-        ("RESTORE", "report", 2**45, payload, "REPLACE", "ABSTTL"),
-        ("APPEND", "report", "end"),
-        ("COPY", "report", "derived"),
-        ("RPUSH", "queue", "job"),
-    ]
 
 
 @pytest.mark.parametrize("has_source", [True, False])
@@ -544,162 +478,3 @@ def test_a_stale_replica_is_imported_only_with_the_flag(moving, redis) -> None:
     assert moving.cut_over(redis, "--allow-stale")[0] == 2
     assert moving.run(f"redis://{redis}", "--allow-stale")[0] == 0
     assert call(moving.front, "DBSIZE") == 2
-
-
-# Append-only files
-
-
-def fill(redis: str, seed: int) -> None:
-    for database in migration.DATABASES:
-        with migration.client_of(redis, database) as client:
-            for n in range(30):
-                migration.work(client, random.Random(seed + n))
-
-
-def without_read_counts(where: str) -> list[dict[bytes, object]]:
-    """Redis 7.0 does not log how much a group has read."""
-    found = [migration.contents(where, it) for it in migration.DATABASES]
-    for keys in found:
-        entries, groups, pending = keys[b"stream"][1]
-        keys[b"stream"] = entries, [it[:-2] for it in groups], pending
-    return found
-
-
-@pytest.mark.parametrize("base", ["yes", "no"], ids=["rdb", "commands"])
-@pytest.mark.parametrize("version", SERVERS)
-def test_an_append_only_file_gives_what_its_server_had(moving, version, base) -> None:
-    flags = (
-        "--appendonly",
-        "yes",
-        "--aof-use-rdb-preamble",
-        base,
-        "--aof-timestamp-enabled",
-        "yes",
-    )
-    home = moving.directory / "redis"
-    with source(home, *flags, version=version) as redis:
-        fill(redis, 0)
-        call(redis, "BGREWRITEAOF")
-        wait_until(lambda: not list(home.glob("*/*.1.*")), "the file is rewritten")
-        fill(redis, 100)
-        wait_until(lambda: not call(redis, "KEYS", "brief*", database=3), "they have expired")
-        wanted = without_read_counts(redis)
-    parts = sorted((home / "appendonlydir").glob("*.2.*"))
-    single = moving.directory / "old.aof"
-    marked = b"\xfa\x08aof-base" in parts[0].read_bytes()
-    single.write_bytes(b"".join(it.read_bytes() for it in parts))
-    for name in (
-        home,
-        home / "appendonlydir/appendonly.aof.manifest",
-        *([] if marked else [single]),
-    ):
-        call(moving.front, "FLUSHALL")
-        status, said = moving.run(name)
-        assert status == 0, said
-        assert without_read_counts(moving.front) == wanted
-    assert "only a part" in moving.run(parts[1])[1]
-
-
-def test_the_single_file_of_redis_6_has_a_snapshot_and_commands(moving) -> None:
-    writes = ("SELECT 0", "APPEND k 2", "SETEX t 1000 v", "VADD vectors x", "SELECT 20", "SET x y")
-    snapshot = rdb(b"\xfa\x0caof-preamble\xc0\1", string(b"k", b"1"), header=b"REDIS0009")
-    file = moving.directory / "appendonly.aof"
-    file.write_bytes(snapshot + b"".join(admin.encode(*it.split()) for it in writes))
-    status, said = moving.run(file)
-    assert (status, "that VADD has written" in said, "database 20" in said) == (1, True, True)
-    assert call(moving.front, "GET", "k") == b"12"
-    assert 900 < call(moving.front, "TTL", "t") <= 1001
-
-
-def test_a_renamed_dump_to_which_redis_has_appended_is_an_append_only_file(moving) -> None:
-    file = moving.directory / "dump.rdb"
-    file.write_bytes(
-        rdb(string(b"k", b"1")) + admin.encode("SELECT", 0) + admin.encode("INCR", "k")
-    )
-    assert (moving.run(file)[0], call(moving.front, "GET", "k")) == (0, b"2")
-
-
-def test_a_write_that_fails_costs_an_append_only_file_only_its_keys(moving, redis) -> None:
-    writes = [("SELECT", 0), *refused_when_it_runs(redis), ("SET", "a", 1), ("LPOP", "a")]
-    file = moving.directory / "appendonly.aof"
-    file.write_bytes(b"".join(admin.encode(*it) for it in writes))
-    assert moving.run(file)[0] == 1
-    assert moving.left_out() == ['0 "a"', '0 "derived"', '0 "report"']
-    assert call(moving.front, "KEYS", "*") == [b"queue"]
-
-
-def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) -> None:
-    writes = ("SELECT 0", "VADD k x", "SELECT 1", "VADD k x", "FLUSHDB", "SET k new")
-    writes += ("SELECT 0", "APPEND k part")
-    file = moving.directory / "appendonly.aof"
-    file.write_bytes(b"".join(admin.encode(*it.split()) for it in writes))
-    assert moving.run(file)[0] == 1
-    assert [call(moving.front, "GET", "k", database=it) for it in (0, 1)] == [None, b"new"]
-
-
-@pytest.mark.parametrize(
-    ("end", "complaint"),
-    [
-        (admin.encode("SET", "c", "3")[:-3], "at byte 50. If"),
-        (admin.encode("MULTI") + admin.encode("DEL", "a"), "add --allow-partial"),
-        (bytes(10), "is damaged: byte 50"),
-        (admin.encode("EVAL", "return 1", 0), "the source has sent EVAL"),
-    ],
-    ids=lambda it: it if isinstance(it, str) else "",
-)
-def test_an_append_only_file_is_loaded_whole_or_not_at_all(moving, end, complaint) -> None:
-    file = moving.directory / "appendonly.aof"
-    file.write_bytes(admin.encode("SELECT", 0) + admin.encode("SET", "a", "1") + end)
-    status, said = moving.run(moving.directory)
-    assert status and complaint in said and "0 keys were loaded" in said, said
-    assert call(moving.front, "DBSIZE") == 0
-
-
-def test_only_the_end_of_the_last_part_may_be_left_out(moving) -> None:
-    whole = admin.encode("SELECT", 0) + admin.encode("INCR", "n")
-    cut = whole + admin.encode("MULTI") + admin.encode("INCR", "n")
-    manifest = moving.directory / "a.manifest"
-    manifest.write_text("file 1.aof seq 1 type i\nfile 2.aof seq 2 type i\n")
-    for parts, status, text in (((cut, whole), 2, "copy it again"), ((whole, cut), 0, "36 bytes")):
-        for number, data in enumerate(parts, 1):
-            (moving.directory / f"{number}.aof").write_bytes(data)
-        found, said = moving.run(manifest, "--allow-partial")
-        assert (found, text in said) == (status, True), said
-    assert call(moving.front, "GET", "n") == b"2"
-
-
-# The way out
-
-
-@pytest.mark.parametrize("version", SERVERS)
-def test_each_server_loads_an_exported_rdb_file(moving, version, capsys) -> None:
-    fill(moving.front, 0)
-    for command in (
-        ("RPUSH", "long", *range(50_000)),
-        ("SETBIT", "bitmap", 8 * 3 * 2**20, 1),
-        ("SETBIT", "bitmap", 9, 1),
-        ("PEXPIREAT", "long", 2**62),
-        ("FUNCTION", "LOAD", LIBRARY),
-        *(("XADD", "events", "*", "f", "v" * 9000) for _ in range(40)),
-    ):
-        call(moving.front, *command)
-    home = moving.directory / "redis"
-    home.mkdir()
-    export = ["export", "--rdb", str(home / "dump.rdb"), "--dir", str(moving.cluster.directory)]
-    assert main(export) == 0
-    with source(home, "--sanitize-dump-payload", "yes", version=version) as redis:
-        assert_equal(redis, moving.front)
-        assert call(redis, "FCALL", "seven", 0) == 7
-    for size_bytes in (2**14 - 6, 1):
-        call(moving.front, "XADD", "events", "*", "f", "v" * size_bytes)
-    assert main(export) == 1
-    assert "name the server with --for" in capsys.readouterr().err
-    if version != "7.0":
-        call(moving.front, "HSET", "expiring", "a", 1, "b", 2)
-        call(moving.front, "HPEXPIREAT", "expiring", 2**45, "FIELDS", 1, "b")
-        assert main([*export, "--for", "7.0"]) == 1
-    assert main([*export, "--for", {"8.8": "8", "valkey": "valkey-9"}.get(version, version)]) == 0
-    with source(home, "--sanitize-dump-payload", "yes", version=version) as redis:
-        assert_equal(redis, moving.front)
-        if version != "7.0":
-            assert call(redis, "HPEXPIRETIME", "expiring", "FIELDS", 2, "a", "b") == [-1, 2**45]

@@ -1,0 +1,1 @@
+"""Moves from real Redis servers and their files into a real cluster, and back."""
