@@ -2,5 +2,6 @@
 
 `admin_client.py` parses, authorizes and dispatches the commands. `copy_command.py` serves backups,
 `archive_commands.py` serves the archiver, and `recover_command.py` recovers a group that has lost
-its majority. The answer to STATUS comes from `node/monitoring/`.
+its majority. `tickets_command.py` serves the benchmark. The answer to STATUS comes from
+`node/monitoring/`.
 """

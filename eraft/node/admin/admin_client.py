@@ -23,6 +23,7 @@ from eraft.metaserver.operations import SetUser, Upgrade
 from eraft.node.admin.archive_commands import Archiving
 from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
+from eraft.node.admin.tickets_command import count_tickets
 from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
 from eraft.node.commands.acl import WRONG_PASSWORD
 from eraft.node.monitoring import node_status
@@ -36,8 +37,8 @@ from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
 COMMANDS = (
-    "STATUS, META, COPY, BACKED-UP, LOG, BASE, ARCHIVER, ARCHIVED, COMPACT, JOBS, ADOPT, RECOVER"
-    " or PING"
+    "STATUS, META, COPY, BACKED-UP, LOG, BASE, ARCHIVER, ARCHIVED, COMPACT, JOBS, TICKETS, ADOPT,"
+    " RECOVER or PING"
 )
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
 """The last argument of RECOVER, by which the operator accepts the loss. With the second one, the
@@ -58,6 +59,10 @@ _DELETIONS: dict[tuple[bytes, ...], int | None] = {
 
 def _is_gid(text: bytes) -> bool:
     return text.isdigit() and len(text) < 10
+
+
+def _is_bucket(text: bytes) -> bool:
+    return _are_numbers([text], 1) and int(text) < BUCKETS
 
 
 def _are_numbers(texts: list[bytes], *counts: int) -> bool:
@@ -218,6 +223,8 @@ class AdminClient:
         elif name == b"JOBS" and len(args) == 1 + len(job_pages.FIELDS) and self._watch is not None:
             request = dict(zip(job_pages.FIELDS, args[1:], strict=True))
             job_pages.ask(node, self._watch.jobs(), request, self._as_client(), self._ends, answer)
+        elif name == b"TICKETS" and len(args) == 3 and _is_bucket(args[1]):
+            count_tickets(node, int(args[1]), args[2], answer)
         elif part == b"TABLE":
             succeed(node.table.to_dict())
         elif name == b"COPY" and len(args) == 2 and _is_gid(args[1]):

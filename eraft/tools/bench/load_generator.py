@@ -260,10 +260,9 @@ class LoadGenerator:
         self._left = 0
 
     @property
-    def has_failures(self) -> bool:
-        """Whether a command was refused, has ended in an error, or still has no reply."""
-        is_waiting = len(self._free) < len(self._clients)
-        return bool(self.outcome.retries or self.outcome.errors or is_waiting)
+    def is_waiting(self) -> bool:
+        """Whether some commands have no reply yet."""
+        return len(self._free) < len(self._clients)
 
     @property
     def share_done(self) -> float:

@@ -20,17 +20,18 @@ from typing import Any, NamedTuple
 
 import uvloop
 
-from eraft import limits
 from eraft._impl import hashing
-from eraft.databases import STANDALONE
+from eraft.databases import BUCKET_OF, STANDALONE
 from eraft.errors import ConfigError, EraftError
 from eraft.tools.bench import interrupts, jobs, operations, own_clusters, reports
 from eraft.tools.bench.jobs import JOBS, Job, JobEncoder
 from eraft.tools.bench.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
 from eraft.tools.bench.operations import OPERATIONS, Encoder, Operation
 from eraft.tools.bench.reports import Report
+from eraft.tools.bench.returning_jobs import ReturningJobs
 from eraft.tools.bench.run_keys import RunKeys
 from eraft.tools.cluster_client import admin, credentials, status_report
+from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.settings import address
 from eraft.tools.terminal import progress_line
@@ -46,10 +47,6 @@ VALUE_BYTES = 64
 DEFAULT_OPS = ("set", "get")
 STANDALONE_OPS = (*DEFAULT_OPS, "list")
 """Standalone mode is that of job libraries, so its default includes a queue."""
-CONFIRMED_S = 2 * limits.TICKET_GRACE_S
-"""Within this time, a healthy node confirms a pop, after which its job cannot return."""
-RETURN_S = 1.5 * limits.EVICT_FILLED_S
-"""Within this time, the cluster puts back the jobs that were popped through a failed node."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -100,7 +97,7 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
     # Some nodes may have to be dialled at another address than they advertise.
     topology.direct = status_report.direct(nodes)
     topology.learn()
-    bench = Bench(load, topology, local_pids(nodes))
+    bench = Bench(load, topology, returning_jobs_of(status), local_pids(nodes))
     rows = bench.run()
     return {
         "impl": "+".join(sorted({node["impl"] for node in nodes})),
@@ -147,6 +144,14 @@ def nodes_down(before: status_report.Status) -> list[int]:
     asked = {it["node_id"]: it["asked"] for it in before["nodes"] if "error" not in it}
     answering = {it for it, now in status_report.ask_all(asked).items() if "error" not in now}
     return [it["node_id"] for it in before["nodes"] if it["node_id"] not in answering]
+
+
+def returning_jobs_of(status: status_report.Status) -> ReturningJobs:
+    """Return the wait for the benchmark's popped jobs. Any node may come to lead their bucket."""
+    addresses = {it["node_id"]: it.get("asked", it["admin"]) for it in status["nodes"]}
+    is_standalone = status["mode"] == STANDALONE
+    bucket = BUCKET_OF[0] if is_standalone else hashing.bucket_of(jobs.TAG.encode())
+    return ReturningJobs(Nodes(addresses), bucket)
 
 
 def topology_of(status: status_report.Status, nodes: list[dict[str, Any]]) -> Topology:
@@ -241,17 +246,17 @@ class Times(NamedTuple):
 class Bench:
     """The operations of one `eraft bench`, measured one after the other."""
 
-    def __init__(self, load: Load, topology: Topology, pids: list[int]) -> None:
+    def __init__(
+        self, load: Load, topology: Topology, returning: ReturningJobs, pids: list[int]
+    ) -> None:
         self.are_keys_deleted = False
         self._load = load
         self._topology = topology
+        self._returning = returning
         self._pids = pids
         self._keys = RunKeys(load.keys)
         self._is_interrupted = False
-        self._returns_until_s = 0.0
-        """Until this time, a job that a worker has popped may return to its list."""
-        self._popped_at: set[str] = set()
-        """The nodes through which the workers have popped their last jobs."""
+        self._last_generator: LoadGenerator | None = None
         ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
@@ -280,24 +285,28 @@ class Bench:
         """Delete the keys. A failure is only printed, so that it hides no result and no error."""
         if sys.stderr.isatty():
             progress_line.show("deleting the keys of this run")
-        time.sleep(max(self._returns_until_s - time.monotonic(), 0))
+        why_left = self._try_to_delete()
+        progress_line.clear()
+        self.are_keys_deleted = why_left is None
+        if why_left is not None:
+            left = f"keys whose names contain {self._keys.name} may be left"
+            print(f"eraft: {left}, as {why_left}", file=sys.stderr)
+
+    def _try_to_delete(self) -> str | None:
+        """Delete the keys; return why some may be left, or None if all are gone for good."""
+        why_left = None
+        if self._last_generator is not None and self._last_generator.is_waiting:
+            why_left = "a node has not answered some commands, and may execute them later"
+        try:
+            if self._keys.has_queues:
+                self._returning.wait_for_all(self._keys.name)
+        except EraftError as error:
+            why_left = f"the wait for their popped jobs has failed: {error}"
         try:
             self._keys.delete(self._topology)
-            if self._popped_at - {self._node_of_jobs()}:
-                # That node may have died after the load, before it has confirmed the last pops.
-                time.sleep(RETURN_S)
-                self._keys.delete(self._topology)
         except EraftError as error:
-            progress_line.clear()
-            left = f"keys whose names contain {self._keys.name} may be left"
-            print(f"eraft: {left}, as deleting them has failed: {error}", file=sys.stderr)
-        else:
-            progress_line.clear()
-            self.are_keys_deleted = True
-
-    def _node_of_jobs(self) -> str:
-        """Return the node that gets the commands of the queues."""
-        return self._topology.owners[hashing.bucket_of(jobs.TAG.encode())]
+            why_left = f"deleting them has failed: {error}"
+        return why_left
 
     async def _measure_all(self) -> list[dict[str, Any]]:
         names = self._load.ops
@@ -321,6 +330,7 @@ class Bench:
         generator = LoadGenerator(
             self._topology, encoder, numbers, FILL_CLIENTS, FILL_PIPELINE, keys, None
         )
+        self._last_generator = generator
         await with_progress("fill", generator, generator.run())
         if errors := generator.outcome.errors:
             counted = "; ".join(f"{count:,} x {why}" for why, count in errors.items())
@@ -332,17 +342,11 @@ class Bench:
             is_ycsb = any(it.ycsb for it in on_keys([name]))
             zipf = operations.YCSB_ZIPF if is_ycsb else 0.0
         generator = self._generator(name, zipf, chance)
-        try:
-            if self.warm_up_s:
-                await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
-            before = self._times()
-            await with_progress(name, generator, generator.run())
-        finally:
-            if name in JOBS and JOBS[name].push:
-                # A job that returns after the deletion would create its list again.
-                until_s = time.monotonic() + (RETURN_S if generator.has_failures else CONFIRMED_S)
-                self._returns_until_s = max(self._returns_until_s, until_s)
-                self._popped_at.add(self._node_of_jobs())
+        self._last_generator = generator
+        if self.warm_up_s:
+            await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
+        before = self._times()
+        await with_progress(name, generator, generator.run())
         after = self._times()
         nodes_s = [used_s - before.nodes_s[pid] for pid, used_s in after.nodes_s.items()]
         own_s = after.own_s - before.own_s

@@ -48,6 +48,11 @@ class RunKeys:
         self._of_jobs: set[str] = set()
         """The keys of the job loads that have no number."""
 
+    @property
+    def has_queues(self) -> bool:
+        """Whether the run has used keys from which it pops."""
+        return bool(self._of_jobs)
+
     def operation(self, operation: Operation) -> Operation:
         """Return an operation on the keys of this run."""
         return replace(operation, key=operation.key.replace(b"%d", f"{self.name}:%d".encode()))

@@ -1,5 +1,6 @@
 """`eraft bench` in standalone mode: its queue, a node that is down, and the keys that it leaves."""
 
+import asyncio
 import os
 import signal
 import subprocess
@@ -9,11 +10,13 @@ import pytest
 from redis import Redis
 
 from eraft._impl import TRACED
+from eraft.tools.bench import load_generator, returning_jobs, run_keys
 from eraft.tools.bench.jobs import JOBS
 from eraft.tools.bench.load_generator import LoadGenerator, StandaloneTopology
-from eraft.tools.bench.measuring import Bench, Load
+from eraft.tools.bench.measuring import Load, measure
 from eraft.tools.bench.operations import NAMES
 from eraft.tools.bench.run_keys import RunKeys
+from eraft.tools.cluster_client import status_report
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 
@@ -106,7 +109,6 @@ def test_jobs_that_return_after_the_load_are_deleted(cluster, client, monkeypatc
     """The workers' node dies just after the last reply, so it never confirms their last jobs."""
     leader = cluster.wait_for_leader(1)
     names = [leader, *(it for it in cluster.names() if it != leader)]
-    topology = StandaloneTopology(cluster.node(it)["client"] for it in names)
     pid = cluster.node(leader)["pid"]
     run = LoadGenerator.run
 
@@ -115,13 +117,59 @@ def test_jobs_that_return_after_the_load_are_deleted(cluster, client, monkeypatc
         os.kill(pid, signal.SIGKILL)
 
     monkeypatch.setattr(LoadGenerator, "run", run_and_kill)
-    Bench(Load(ops=["list"], clients=CLIENTS, requests=REQUESTS), topology, []).run()
+    load = Load(ops=["list"], clients=CLIENTS, requests=REQUESTS)
+    assert measure(status_of(cluster), load, None)["keys_deleted"]
+    assert not any(cluster.node_status(it)["tickets"] for it in names[1:])
     with Redis.from_url(cluster.url(names[1])) as survivor:
-        wait_until(
-            lambda: not any(cluster.node_status(it)["tickets"] for it in names[1:]),
-            "the jobs have returned",
-        )
         assert {*survivor.keys()} == {*OTHERS}
+
+
+def status_of(cluster: Cluster) -> dict:
+    return status_report.gather({0: cluster.node("n1")["admin"]})
+
+
+def test_the_pops_of_others_do_not_delay_the_deletion(cluster: Cluster, client: Redis) -> None:
+    leader = cluster.wait_for_leader(1)
+    with client.client() as worker:
+        worker.connection.send_command("BRPOP", "{bench}:eraft-bench-1:list", 0)
+        wait_until(lambda: cluster.node_status(leader)["tickets"], "the worker waits")
+        result = eraft("bench", "--dir", cluster.directory, "--ops", "list", *SHORT)
+        worker.connection.disconnect()
+    assert (result.returncode, result.stderr) == (0, "")
+
+
+def test_jobs_that_do_not_return_in_time_are_named(cluster, client, monkeypatch, capsys) -> None:
+    """A ticket on a key of the run outlasts the wait. The other keys are deleted nevertheless."""
+    monkeypatch.setattr(returning_jobs, "_PATIENCE_S", 0.0)
+    monkeypatch.setattr(run_keys.secrets, "token_hex", lambda _: "2")
+    leader = cluster.wait_for_leader(1)
+    with client.client() as worker:
+        worker.connection.send_command("BRPOP", "{bench}:eraft-bench-2:other", 0)
+        wait_until(lambda: cluster.node_status(leader)["tickets"], "the worker waits")
+        load = Load(ops=["set", "list"], clients=CLIENTS, requests=REQUESTS, keys=20)
+        report = measure(status_of(cluster), load, None)
+        worker.connection.disconnect()
+    assert not report["keys_deleted"]
+    assert "eraft-bench-2 may be left, as the wait for their popped jobs" in capsys.readouterr().err
+    assert contents(client) == OTHERS
+
+
+def test_writes_that_a_paused_node_may_still_execute_are_named(
+    cluster: Cluster, client: Redis, monkeypatch, capsys
+) -> None:
+    monkeypatch.setattr(load_generator, "DRAIN_S", 0.0)
+    leader = cluster.wait_for_leader(1)
+    run = LoadGenerator.run
+
+    async def run_and_interrupt(generator: LoadGenerator) -> None:
+        cluster.do("pause", leader)
+        asyncio.get_running_loop().call_soon(os.kill, os.getpid(), signal.SIGTERM)
+        await run(generator)
+
+    monkeypatch.setattr(LoadGenerator, "run", run_and_interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        measure(status_of(cluster), Load(ops=["set"], clients=CLIENTS, requests=REQUESTS), None)
+    assert "may be left, as a node has not answered" in capsys.readouterr().err
 
 
 def test_keys_that_cannot_be_deleted_are_named(cluster: Cluster, client: Redis, tmp_path) -> None:

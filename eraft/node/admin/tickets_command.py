@@ -1,0 +1,35 @@
+"""The admin command TICKETS, which tells whether a popped element can still return to some keys.
+
+An element that returns creates its key again, even after a DEL. So `eraft bench` sends this command
+before it deletes its queues.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from eraft.node.admin.copy_command import LATE
+from eraft.node.node import Node
+from eraft.node.replica.read_request import AnsweredRead
+from eraft.node.table.meta_client import OnAnswer
+
+
+def count_tickets(node: Node, bucket: int, text: bytes, answer: OnAnswer) -> None:
+    """Answer how many tickets of a bucket pop from a key that contains a text.
+
+    The count is a linearizable read, because a deposed leader would miss the latest pops.
+    """
+    not_served = {"error": f"this node does not lead the group of bucket {bucket}"}
+    shard = node.router.leader_here(bucket)
+    if shard is None:
+        answer(not_served)
+        return
+    machine = shard.state_machine
+
+    def count() -> dict[str, Any]:
+        # The bucket may have moved away while the read has waited, and its tickets with it.
+        if not machine.ownership.served[bucket]:
+            return not_served
+        return {"ok": {"tickets": machine.tickets.count_popping(bucket, text)}}
+
+    shard.read(AnsweredRead(node.turn, count, answer, rerouted=not_served, expired=LATE))
