@@ -19,7 +19,7 @@ from eraft.errors import ProtocolError
 from eraft.jobs.declaration import Job, Library, Stored, unescaped
 from eraft.jobs.details import Details
 from eraft.jobs.reader import or_unknown
-from eraft.jobs.sources import MayFail, Reads, Source
+from eraft.jobs.sources import MayFail, OfAnyType, Reads, Source
 
 _CURSOR: Final = re.compile(rb"(\d{1,2}):(\d{0,20}(?:-\d{1,20})?)")
 """A `Position` as text: the index of the source, and a rank, a SCAN cursor or a stream id."""
@@ -77,12 +77,13 @@ def step(
         elements, following = yield from source.fetch(position, count, newest_first=bool(wanted))
         bodies: list[Any] = [None] * len(elements)
         if source.body is not None and elements:
-            bodies = yield [source.body(it) for it in elements]
+            # One job whose key another program has replaced must not hide the other jobs.
+            bodies = yield OfAnyType(map(source.body, elements))
         largest_bytes = 1
         for element, body in zip(elements, bodies, strict=True):
             raw = _raw(element, body)
             details_bytes = 0
-            if job := _search(_summary(library, element, body), raw, wanted):
+            if job := _search(_summary(library, source, element, body), raw, wanted):
                 shown = _shown(job, source.state, source.key, len(raw), wanted)
                 if with_details:
                     stored = Stored(source, element, body)
@@ -121,7 +122,8 @@ def _look_up(library: Library, source: Source, job_id: bytes) -> Reads[list[dict
     (body,) = yield [command]
     if not any(body):
         return []
-    shown = _shown(_summary(library, job_id, body), BY_ID, command[1], len(_raw(job_id, body)), b"")
+    job = _summary(library, source, job_id, body)
+    shown = _shown(job, BY_ID, command[1], len(_raw(job_id, body)), b"")
     details, _ = yield from _details(library, Stored(source, job_id, body))
     return [shown | details]
 
@@ -157,8 +159,13 @@ def _raw(element: bytes, body: list[bytes | None] | None) -> bytes:
     return b" ".join(filter(None, [element, *body])) if body else element
 
 
-def _summary(library: Library, element: bytes, body: Any) -> Job:
-    return or_unknown(library.summary, element, body) or Job(b"", b"", _raw(element, body))
+def _summary(library: Library, source: Source, element: bytes, body: Any) -> Job:
+    """Return a job as its library reads it. If the library cannot, return the stored bytes."""
+    if job := or_unknown(library.summary, element, body):
+        return job
+    if source.body is None:
+        return Job(b"", b"", element)
+    return Job(element, b"", _raw(b"", body))
 
 
 def _search(job: Job, raw: bytes, wanted: bytes) -> Job | None:

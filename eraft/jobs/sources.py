@@ -26,6 +26,15 @@ Elements: TypeAlias = tuple[list[bytes], bytes | None]
 class MayFail(list[Command]):
     """A pipeline whose errors do not end its `Reads`. None stands for each error reply."""
 
+    excused: ClassVar[bytes] = b""
+    """The start of the errors to which that applies."""
+
+
+class OfAnyType(MayFail):
+    """A pipeline that gets None for each key of a wrong type. Other errors end its `Reads`."""
+
+    excused = b"WRONGTYPE"
+
 
 class State(StrEnum):
     """The state of a job."""

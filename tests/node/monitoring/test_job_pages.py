@@ -138,6 +138,23 @@ def test_a_wrong_request_is_answered_with_its_fault(site: Site) -> None:
     assert page(site, cursor="99:1-1")["jobs"] == page(site, cursor="0:1-1")["jobs"] == []
     site.do("SET mail text")
     assert "WRONGTYPE" in page(site)
+    assert 'has replaced the queue\'s key "mail"' in page(site)
+
+
+def test_a_job_whose_key_is_missing_or_of_a_wrong_type_hides_no_other(site: Site) -> None:
+    site.do("SADD rq:queues rq:queue:odd", "RPUSH rq:queue:odd text gone good")
+    site.do("SET rq:job:text x", "HSET rq:job:good description f(1)")
+    site.do("ACL SETUSER narrow on nopass +@all ~rq:queue*")
+    site.queues()
+    found = page(site, queue="rq odd")["jobs"]
+    assert [(it["id"], it["text"]) for it in found] == [
+        ("text", ""),
+        ("gone", ""),
+        ("good", "f(1)"),
+    ]
+    assert texts(page(site, "f(1", queue="rq odd")) == ["f(1)"]
+    # A search that may not read the jobs must not pass for a complete one.
+    assert "NOPERM" in page(site, queue="rq odd", user="narrow")
 
 
 def test_a_job_is_found_by_a_long_number_or_beside_half_an_emoji(site: Site) -> None:

@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from eraft import limits
-from eraft._impl import resp
+from eraft import limits, quoting
 from eraft.diagnosis.job_records import Jobs
 from eraft.errors import ProtocolError
 from eraft.jobs import browsing, dead_jobs
@@ -19,18 +18,12 @@ from eraft.jobs.libraries import LIBRARIES, shared_by
 from eraft.jobs.sources import Reads, Source, State
 from eraft.node.auth.authenticator import NO_AUTH, Account, Ends
 from eraft.node.monitoring.queues import view
-from eraft.node.monitoring.queues.local_client import LocalClient
+from eraft.node.monitoring.queues.local_client import Failure, LocalClient
 from eraft.node.node import Node
+from eraft.shardkv.command_table import validation
 
 FIELDS = ("database", "library", "queue", "state", "text", "cursor")
 """The fields of a request. The first three name a queue, as the list of queues shows it."""
-_ADVICE = {
-    b"NOPERM": ": to see jobs, a user needs `+select +@read` and the keys of the queue",
-    b"WRONGTYPE": (
-        ": another program has replaced a key of the queue or of a job; to see the jobs of the"
-        " other states, ask for each state alone"
-    ),
-}
 
 
 def ask(
@@ -54,13 +47,22 @@ def ask(
         return
 
     def on_done(result: Any) -> None:
-        if type(result) is resp.ReplyError:
-            advice = _ADVICE.get(result.partition(b" ")[0], "")
-            answer({"error": result.decode(errors="replace") + advice})
+        if type(result) is Failure:
+            answer({"error": result.error.decode(errors="replace") + _advice(result)})
         else:
             answer({"ok": result})
 
     LocalClient(node, account, ends, reads, on_done)
+
+
+def _advice(failure: Failure) -> str:
+    """Return the text that follows an error reply, to explain its cause."""
+    if failure.error.startswith(b"NOPERM"):
+        return ": to see jobs, a user needs `+select +@read` and the keys of the queue"
+    if failure.error.startswith(b"WRONGTYPE") and failure.command is not None:
+        key, *_ = validation.keys_of(validation.lookup(failure.command), failure.command)
+        return f": another program has replaced the queue's key {quoting.shown(key)}"
+    return ""
 
 
 def _page(

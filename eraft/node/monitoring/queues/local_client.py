@@ -7,7 +7,7 @@ node, and parses the replies. So its reads are authorized, limited and relayed l
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from typing import Any
+from typing import Any, NamedTuple
 
 from eraft._impl import resp
 from eraft.jobs.reader import Command
@@ -18,10 +18,19 @@ from eraft.node.tickets.verdicts import OUTAGE_ERRORS
 from eraft.node.turn import Job
 
 
+class Failure(NamedTuple):
+    """The error reply that has ended a sequence of reads."""
+
+    error: resp.ReplyError
+    command: Command | None
+    """The command that has got it. None if the node has closed the connection instead."""
+
+
 class LocalClient:
     """Runs a sequence of reads as ordinary commands, so the user's rights and all limits apply.
 
-    `on_done` gets the result of the sequence, or the first error reply outside a `MayFail`.
+    `on_done` gets the result of the sequence, or a `Failure` for the first error reply that no
+    `MayFail` excuses.
     """
 
     def __init__(
@@ -37,8 +46,9 @@ class LocalClient:
         self._on_done = on_done
         self._data = bytearray()
         self._replies: list[Any] = []
-        self._awaited = 0
-        self._may_fail = False
+        self._commands: list[Command] = []
+        """The pipeline that is under way."""
+        self._closed: Failure | None = None
         self._is_woken = False
         self._is_done = False
         self._connection = node.connect(*ends, self._wake, self._on_close)
@@ -54,8 +64,8 @@ class LocalClient:
             self._node.turn.start(Job(self._advance(), lambda _: None))
 
     def _on_close(self, why: str, _at_once: bool) -> None:
-        """Called if the node closes the connection. An error reply then ends the reads."""
-        self._replies.append(resp.ReplyError(b"ERR " + why.encode()))
+        """Called if the node closes the connection. That ends the reads."""
+        self._closed = Failure(resp.ReplyError(b"ERR " + why.encode()), None)
         self._wake()
 
     def _advance(self) -> Generator[None, None, None]:
@@ -75,18 +85,25 @@ class LocalClient:
             reply, end = parsed
             self._replies.append(None if self._is_excused(reply) else reply)
             del self._data[:end]
-        if error := next((it for it in self._replies if type(it) is resp.ReplyError), None):
-            self._end(error)
-        elif len(self._replies) == self._awaited:
+        if failure := self._first_failure() or self._closed:
+            self._end(failure)
+        elif len(self._replies) == len(self._commands):
             self._send_next()
+
+    def _first_failure(self) -> Failure | None:
+        for reply, command in zip(self._replies, self._commands, strict=False):
+            if type(reply) is resp.ReplyError:
+                return Failure(reply, command)
+        return None
 
     def _is_excused(self, reply: Any) -> bool:
         """Return whether a reply is an error that a `MayFail` pipeline gets as None.
 
         An outage is never excused, because each further read would wait for its timeout too.
         """
-        is_error = type(reply) is resp.ReplyError
-        return self._may_fail and is_error and not reply.startswith(OUTAGE_ERRORS)
+        if type(reply) is not resp.ReplyError or not isinstance(self._commands, MayFail):
+            return False
+        return reply.startswith(self._commands.excused) and not reply.startswith(OUTAGE_ERRORS)
 
     def _send_next(self) -> None:
         replies, self._replies = self._replies, []
@@ -98,8 +115,7 @@ class LocalClient:
         except StopIteration as end:
             self._end(end.value)
             return
-        self._awaited = len(commands)
-        self._may_fail = isinstance(commands, MayFail)
+        self._commands = commands
         self._connection.receive(resp.encode(list(commands), 0, len(commands), 2))
 
     def _end(self, result: Any) -> None:
