@@ -47,3 +47,15 @@ def test_named_queues_of_all_groups_are_listed_shown_and_searched(cluster: Clust
 def test_one_address_finds_all_nodes(cluster: Cluster) -> None:
     with urllib.request.urlopen(f"http://{cluster.node('n2')['http']}/targets") as answer:
         assert json.load(answer) == [{"targets": [it["http"] for it in cluster.file()["nodes"]]}]
+
+
+def test_a_list_that_may_lack_queues_says_so(cluster: Cluster) -> None:
+    cluster.do("kill", "n2")
+    cluster.do("kill", "n3")
+    try:
+        wait_until(lambda: cluster.groups("n1")[1]["role"] != "leader", "the group has no leader")
+        result = eraft("queues", "--json", "--dir", cluster.directory)
+    finally:
+        cluster.repair()
+    assert json.loads(result.stdout)["unsearched_groups"] == [1, 2]
+    assert "still looking for the queues of groups 1 and 2" in result.stderr

@@ -4,16 +4,40 @@ from __future__ import annotations
 
 import argparse
 import os
+import sys
+import time
+from typing import Final
 
-from eraft import quoting
+from eraft import limits, quoting
+from eraft.diagnosis.advice import listed
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import NO_USAGE, Status
 from eraft.tools.failures import CommandFailed
 
+_SEARCH_S: Final = 3 * limits.USAGE_SAMPLE_S
+"""How long a command waits for the leaders to find their queues, as after a restart."""
+_POLL_S: Final = 0.2
+
 
 def ask_usage(nodes: Nodes) -> Status:
+    """Return the usage once all queues are found. If that takes too long, warn and return it."""
+    deadline_s = time.monotonic() + _SEARCH_S
+    while (usage := _ask_once(nodes))["unsearched_groups"]:
+        if time.monotonic() >= deadline_s:
+            groups = listed("group", usage["unsearched_groups"])
+            print(
+                f"warning: eraft is still looking for the queues of {groups}, so some may be"
+                " missing. If that lasts, see `eraft status`.",
+                file=sys.stderr,
+            )
+            break
+        time.sleep(_POLL_S)
+    return usage
+
+
+def _ask_once(nodes: Nodes) -> Status:
     """Return the reply to STATUS USAGE, with defaults for the fields that an older node lacks."""
     try:
         usage: Status = nodes.ask("STATUS", "USAGE")

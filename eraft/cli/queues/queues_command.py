@@ -23,6 +23,7 @@ from eraft.jobs.libraries import LIBRARIES
 from eraft.jobs.sources import State
 from eraft.tools.cluster_client import config_table, status_report
 from eraft.tools.cluster_client.nodes import mode_of
+from eraft.tools.cluster_client.status_report import Status
 
 TEXT = """
 Lists the job queues, one row for each queue as its library means it. eraft finds the queues
@@ -151,16 +152,23 @@ def _list(args: argparse.Namespace) -> int:
             "queues": usage["job_queues"],
             "omitted": usage["omitted_queues"],
             "omitted_dead_jobs": usage["omitted_dead_jobs"],
+            "unsearched_groups": usage["unsearched_groups"],
             "hints": advice,
         }
         print(orjson.dumps(found).decode())
         return 0
     parts = usage_status.job_queues(usage, standalone), usage_status.dead_jobs(usage, standalone)
     text = "\n\n".join("\n".join(it) for it in parts if it)
-    print(text or "no job queue is known; name one with `eraft queues watch`", flush=True)
+    print(text or _no_queues(usage), flush=True)
     for hint in advice:
         print(f"hint: {hint}", file=sys.stderr)
     return 0
+
+
+def _no_queues(usage: Status) -> str:
+    if usage["unsearched_groups"]:
+        return "no job queue is known yet"
+    return "no job queue is known; name one with `eraft queues watch`"
 
 
 def _watch(args: argparse.Namespace) -> int:

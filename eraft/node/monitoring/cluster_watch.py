@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from collections.abc import Iterable
 from contextlib import suppress
 from math import inf
 from typing import Any, NamedTuple
@@ -179,11 +180,19 @@ class Watch:
         limited = view.of_limits(settings.database_sizes, settings.cache_databases, caches, sized)
         now_ms = node.turn.wall_ms
         return view.of_cluster(*samples, reader, now_ms, caches, limited, standalone=standalone) | {
+            "unsearched_groups": self._unsearched_groups(reports),
             "impatient_nodes": sorted(it for it in by_node if by_node[it].is_patient is False),
             "restoring": sorted({*node_reports.restoring(node)}.union(*fenced)),
             "stopped_scripts": view.of_stopped(stopped, reader),
             "archive": node.catalog.archive.described(),
         }
+
+    def _unsearched_groups(self, reports: Iterable[Report]) -> list[int]:
+        """Return the groups with buckets for which no leader has reported all queues."""
+        searched = {
+            it.gid for report in reports for it in report.commits if it.gid not in report.searching
+        }
+        return sorted({gid for _, _, gid in self._node.table.buckets} - searched)
 
     def unready_reasons(self) -> list[str]:
         """Return why `/ready` fails: clients or the other nodes cannot rely on this one yet."""
@@ -213,7 +222,9 @@ class Watch:
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)
         busy_percent = self._busy.percent(node.turn.now_s, usage.busy_s)
         up = filter(self.is_up, node.table.nodes)
-        own = node_reports.of_node(node, cpu_percent, busy_percent, up, self.sizes.sample())
+        sized = self.sizes.sample()
+        searching = self.queues.searching()
+        own = node_reports.of_node(node, cpu_percent, busy_percent, up, sized, searching)
         self.sampler.tick()
         frame = node_reports.encode(own, self.sampler.usage, self.queues.jobs)
         for node_id, peer in node.peers.items():

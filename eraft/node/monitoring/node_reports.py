@@ -124,6 +124,8 @@ class Report(NamedTuple):
         tuple[SizedUsage, ...], array(schema.Codec(SizedUsage).read_array, DATABASES)
     ] = ()
     """The databases with a size that are led there. Released nodes send only `caches`."""
+    searching: Annotated[tuple[int, ...], array(whole(1, U32), limits.TABLE_GROUPS)] = ()
+    """The groups led there in which the node is still looking for the job queues."""
 
 
 _REPORT = schema.Codec(Report)
@@ -137,6 +139,7 @@ def of_node(
     busy_percent: int | None,
     up: Iterable[int] = (),
     sized: tuple[SizedUsage, ...] = (),
+    searching: tuple[int, ...] = (),
 ) -> Report:
     """Return the report of this node; `up` are the nodes that have answered lately."""
     leading = [it for it in node.replicas.values() if it.serving and it.leading]
@@ -174,6 +177,7 @@ def of_node(
         caches_among(sized),
         node.options.patience_s > 0,
         sized,
+        searching,
     )
 
 

@@ -344,6 +344,7 @@ NO_USAGE: Final[Status] = {
     "job_queues": [],
     "omitted_queues": 0,
     "omitted_dead_jobs": 0,
+    "unsearched_groups": [],
     "impatient_nodes": [],
     "push_refusal": None,
     "queues": [],

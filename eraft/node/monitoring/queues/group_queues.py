@@ -51,6 +51,9 @@ class GroupQueues:
         """When the replica was the serving leader last."""
         self.databases: frozenset[int] = frozenset()
         """The databases that had a known queue in the last sample. Only a leader updates this."""
+        self._first_matches: int | None = None
+        """How many of the matches from the replica's start are still to be examined. None until the
+        replica has all of its keys."""
         self._scan = KeyScan(shard.rows, libraries.PATTERNS)
         self.queues = WatchList(self._scan.note_missed)
         self.dead_lists = GroupDeadLists(shard.rows, self.queues)
@@ -63,6 +66,22 @@ class GroupQueues:
         round."""
         self._row_keys: set[bytes] = set()
         """The row keys of all queues that were known when the round began."""
+
+    @property
+    def is_searched(self) -> bool:
+        """Whether the keys that the replica had at its start have been examined for queues."""
+        return self._first_matches == 0
+
+    def on_keys_complete(self) -> None:
+        """Called before each sample of a replica that has loaded its keys, and is the leader.
+
+        The first call matches the rows that the replica has replayed from its log. They would
+        otherwise be matched only when they are stored.
+        """
+        rows = self.shard.rows
+        if self._first_matches is None and rows.matched is not None and not rows.partial:
+            rows.note_unwritten()
+            self._first_matches = rows.matched.count
 
     def find(
         self, readers: Readers, standalone: bool, named: Watched, now_s: float
@@ -88,7 +107,11 @@ class GroupQueues:
         # A scanned key is kept until the watch list has room. It then comes before the matched
         # keys, because otherwise busy queues would always take that room.
         scanned = _take(self._scanned, min(self.queues.room, limits.KEYS_EXAMINED))
-        matched = rows.matched.take(limits.KEYS_EXAMINED)
+        matched = [*rows.matched.take(limits.KEYS_EXAMINED)]
+        if self._first_matches:
+            left = max(self._first_matches - len(matched), 0)
+            # A key that matches several patterns was counted for each, but is taken only once.
+            self._first_matches = min(left, rows.matched.count)
         for row_key in dict.fromkeys((*scanned, *matched, *self._longest())):
             database, key = split_row_key(row_key, standalone)
             read = readers(database)

@@ -48,6 +48,8 @@ class QueueSampler:
         self.keys: list[Queue] = []
         """The keys of these queues and the longest other ones, the stuck ones first."""
         self.has_more_keys = False
+        self._searched: frozenset[int] = frozenset()
+        """The groups of which `jobs` has all queues that were there when their replicas began."""
         self._node = node
         self._reported = reported
         self._groups: dict[int, tuple[GroupQueues, Collections]] = {}
@@ -68,6 +70,11 @@ class QueueSampler:
             known = group.queues.known()
             found += ((database, it.id) for (database, _, _), it in known if not it.is_doubtful)
         return found
+
+    def searching(self) -> tuple[int, ...]:
+        """Return the groups that are led here, and whose queues `jobs` may still lack."""
+        shards = (it for it in self._node.replicas.values() if isinstance(it, ShardReplica))
+        return tuple(it.gid for it in shards if it.leading and it.gid not in self._searched)
 
     def tick(self) -> None:
         """Look for bursts of due jobs, and begin a sample if one is due."""
@@ -114,6 +121,7 @@ class QueueSampler:
         keys: list[Queue] = []
         dead_lists: list[DeadList] = []
         databases: set[int] = set()
+        searched: set[int] = set()
         omitted = 0
         has_more = False
         for gid, (group, collections) in self._groups.items():
@@ -121,6 +129,8 @@ class QueueSampler:
             others = [it for it in reported if (it.node_id, it.record.gid) != (node.node_id, gid)]
             steps = self._read(gid, group, readers, others)
             index = self._note_rows(group)
+            if index is not None and (replica := self._replica(gid, group)) and replica.serving:
+                group.on_keys_complete()
             while (replica := self._replica(gid, group)) is not None:
                 # Take a step unless the rows are torn. `self` only marks the end of the steps.
                 if not group.shard.rows.partial and next(steps, self) is self:
@@ -143,6 +153,8 @@ class QueueSampler:
                 queues += self._moved_away(gid, group, readers)
                 dead_lists += group.dead_lists.records()
                 databases |= group.databases
+                if group.is_searched:
+                    searched.add(gid)
             if replica.serving:
                 standalone = node.router.standalone
                 keys += collections.describe(readers, standalone, records, node.turn.now_s)
@@ -151,6 +163,7 @@ class QueueSampler:
         self._publish(queues, omitted, keys, has_more)
         self._publish_dead(dead_lists)
         self.jobs = self.jobs._replace(databases=tuple(sorted(databases)))
+        self._searched = frozenset(searched)
         return began_s
 
     def _note_rows(self, group: GroupQueues) -> int | None:

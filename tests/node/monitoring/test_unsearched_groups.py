@@ -1,0 +1,51 @@
+"""A list of queues says when it may be incomplete."""
+
+import pytest
+
+from eraft import limits
+from tests.node.monitoring.site import SAMPLE, Site
+
+pytestmark = [pytest.mark.slow, pytest.mark.ci]
+
+QUEUES = 100
+"""More than one sample examines."""
+
+
+def usage(site: Site) -> dict:
+    return site.watches[site.node_id].usage_for(None)
+
+
+@pytest.mark.parametrize("is_stored", [True, False], ids=["stop", "crash"])
+def test_after_a_restart_of_all_nodes_no_incomplete_list_passes_for_whole(is_stored: bool) -> None:
+    site = Site()
+    world = site.world
+    site.do(*(f"HSET bull:q{n}:meta version 6" for n in range(QUEUES)))
+    site.do(*(f"LPUSH bull:q{n}:wait 1" for n in range(QUEUES)))
+    assert QUEUES > limits.KEYS_EXAMINED
+    for node_id in world.ids:
+        (world.stop if is_stored else world.crash)(node_id)
+    for node_id in world.ids:
+        site.start(node_id)
+    for _ in range(10 * SAMPLE):
+        site.tick(1)
+        if site.world.nodes[site.node_id].table.buckets and not usage(site)["unsearched_groups"]:
+            break
+    assert (usage(site)["unsearched_groups"], len(usage(site)["job_queues"])) == ([], QUEUES)
+
+
+def test_a_group_without_a_leader_is_unsearched() -> None:
+    site = Site()
+    site.tick(2 * SAMPLE)
+    assert usage(site)["unsearched_groups"] == []
+    for node_id in site.world.others(site.node_id):
+        site.world.crash(node_id)
+    site.tick(3 * SAMPLE)
+    assert usage(site)["unsearched_groups"] == [1]
+
+
+def test_queues_that_are_written_all_the_time_do_not_prolong_the_search() -> None:
+    site = Site()
+    site.world.crash(site.world.leader(1))
+    site.tick(SAMPLE)
+    site.run(*(f"HSET bull:#-{n}:meta version 6" for n in range(2 * limits.KEYS_EXAMINED)))
+    assert usage(site)["unsearched_groups"] == []
