@@ -59,7 +59,8 @@ The benchmark uses only keys of its own. They begin with `key:`, `counter:`, `hi
 `{bench}:`, followed by `eraft-bench-` and a random name of the run. Before it runs a command
 that reads, or a ratio, it writes as many keys as --keys says. It deletes its keys at the end,
 also after an error or Ctrl-C. Before that, it waits until none of its popped jobs can return
-to a queue. That takes 10 s or more if a node has failed.
+to a queue. That takes 10 s or more if a node has failed. A leader of a release before 0.30.0
+cannot tell, so the benchmark then warns, and `keys_deleted` is null in its JSON.
 
 With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
 on the node that leads it. If that database has a size, the benchmark's keys count against it,

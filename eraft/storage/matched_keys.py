@@ -36,11 +36,6 @@ class MatchedKeys:
         row_slices.note_matches(rows, self._prefix, self._patterns, limits.KEYS_MATCHED)
 
     @property
-    def count(self) -> int:
-        """The number of matches. A key counts once for each pattern that it matches."""
-        return sum(len(found) for _, _, _, _, found in self._patterns)
-
-    @property
     def is_full(self) -> bool:
         """Whether a pattern has no room, so that matches may have been dropped."""
         return any(len(found) >= limits.KEYS_MATCHED for _, _, _, _, found in self._patterns)

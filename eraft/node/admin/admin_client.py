@@ -61,8 +61,8 @@ def _is_gid(text: bytes) -> bool:
     return text.isdigit() and len(text) < 10
 
 
-def _is_bucket(text: bytes) -> bool:
-    return _are_numbers([text], 1) and int(text) < BUCKETS
+def _is_database(text: bytes) -> bool:
+    return _are_numbers([text], 1) and int(text) < DATABASES
 
 
 def _are_numbers(texts: list[bytes], *counts: int) -> bool:
@@ -223,7 +223,7 @@ class AdminClient:
         elif name == b"JOBS" and len(args) == 1 + len(job_pages.FIELDS) and self._watch is not None:
             request = dict(zip(job_pages.FIELDS, args[1:], strict=True))
             job_pages.ask(node, self._watch.jobs(), request, self._as_client(), self._ends, answer)
-        elif name == b"TICKETS" and len(args) == 3 and _is_bucket(args[1]):
+        elif name == b"TICKETS" and len(args) == 3 and _is_database(args[1]):
             count_tickets(node, int(args[1]), args[2], answer)
         elif part == b"TABLE":
             succeed(node.table.to_dict())

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from eraft import features, limits
 from eraft._impl import reply_codec, resp
+from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
 from eraft.errors import InvariantViolation
 from eraft.shardkv import batches, fence, waits
@@ -107,13 +108,14 @@ class TicketTable:
         stored = states.count(_LASTING) + states.count(_NOTED)
         return self.index.waiting, len(states) - self.index.waiting - stored
 
-    def count_popping(self, bucket: int, text: bytes) -> int:
-        """Return how many tickets of a bucket pop from a key that contains a text.
+    def count_popping(self, bucket: int, key: bytes) -> int:
+        """Return how many tickets pop from a stored key, which is in this bucket.
 
         Waiting tickets count too, because an element that returns may fill one of them.
         """
         tickets = self.index.of_bucket(bucket) if bucket in self.index.buckets() else []
-        return sum(1 for it in tickets if _pops_from(it, text))
+        row_key = codec.data_key(self._rows.data_prefix, key)
+        return sum(1 for it in tickets if row_key in it.call.sources)
 
     def find_ended(self, clock_ms: int) -> Iterator[tuple[Ticket, resp.ReplyError]]:
         """See `lines.find_ended`."""
@@ -495,11 +497,6 @@ class TicketTable:
         if is_over:
             self._begin_work()
         return is_over
-
-
-def _pops_from(ticket: Ticket, text: bytes) -> bool:
-    """Return whether one of the keys from which a ticket pops contains a text."""
-    return any(text in row_key[layout.NAME_OFFSET :] for row_key in ticket.call.sources)
 
 
 def encode_reply(reply: Any) -> bytes:

@@ -21,14 +21,13 @@ from typing import Any, NamedTuple
 import uvloop
 
 from eraft._impl import hashing
-from eraft.databases import BUCKET_OF, STANDALONE
+from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError
-from eraft.tools.bench import interrupts, jobs, operations, own_clusters, reports
+from eraft.tools.bench import interrupts, jobs, operations, own_clusters, reports, returning_jobs
 from eraft.tools.bench.jobs import JOBS, Job, JobEncoder
 from eraft.tools.bench.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
 from eraft.tools.bench.operations import OPERATIONS, Encoder, Operation
 from eraft.tools.bench.reports import Report
-from eraft.tools.bench.returning_jobs import ReturningJobs
 from eraft.tools.bench.run_keys import RunKeys
 from eraft.tools.cluster_client import admin, credentials, status_report
 from eraft.tools.cluster_client.nodes import Nodes
@@ -97,7 +96,7 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
     # Some nodes may have to be dialled at another address than they advertise.
     topology.direct = status_report.direct(nodes)
     topology.learn()
-    bench = Bench(load, topology, returning_jobs_of(status), local_pids(nodes))
+    bench = Bench(load, topology, admin_ports(status), local_pids(nodes))
     rows = bench.run()
     return {
         "impl": "+".join(sorted({node["impl"] for node in nodes})),
@@ -146,12 +145,9 @@ def nodes_down(before: status_report.Status) -> list[int]:
     return [it["node_id"] for it in before["nodes"] if it["node_id"] not in answering]
 
 
-def returning_jobs_of(status: status_report.Status) -> ReturningJobs:
-    """Return the wait for the benchmark's popped jobs. Any node may come to lead their bucket."""
-    addresses = {it["node_id"]: it.get("asked", it["admin"]) for it in status["nodes"]}
-    is_standalone = status["mode"] == STANDALONE
-    bucket = BUCKET_OF[0] if is_standalone else hashing.bucket_of(jobs.TAG.encode())
-    return ReturningJobs(Nodes(addresses), bucket)
+def admin_ports(status: status_report.Status) -> Nodes:
+    """Return all nodes, because one that is down now may come back and lead."""
+    return Nodes({it["node_id"]: it.get("asked", it["admin"]) for it in status["nodes"]})
 
 
 def topology_of(status: status_report.Status, nodes: list[dict[str, Any]]) -> Topology:
@@ -246,13 +242,12 @@ class Times(NamedTuple):
 class Bench:
     """The operations of one `eraft bench`, measured one after the other."""
 
-    def __init__(
-        self, load: Load, topology: Topology, returning: ReturningJobs, pids: list[int]
-    ) -> None:
-        self.are_keys_deleted = False
+    def __init__(self, load: Load, topology: Topology, nodes: Nodes, pids: list[int]) -> None:
+        self.are_keys_deleted: bool | None = False
+        """None if they are deleted, but a node is too old to tell whether they will stay so."""
         self._load = load
         self._topology = topology
-        self._returning = returning
+        self._nodes = nodes
         self._pids = pids
         self._keys = RunKeys(load.keys)
         self._is_interrupted = False
@@ -285,28 +280,29 @@ class Bench:
         """Delete the keys. A failure is only printed, so that it hides no result and no error."""
         if sys.stderr.isatty():
             progress_line.show("deleting the keys of this run")
-        why_left = self._try_to_delete()
-        progress_line.clear()
-        self.are_keys_deleted = why_left is None
-        if why_left is not None:
-            left = f"keys whose names contain {self._keys.name} may be left"
-            print(f"eraft: {left}, as {why_left}", file=sys.stderr)
-
-    def _try_to_delete(self) -> str | None:
-        """Delete the keys; return why some may be left, or None if all are gone for good."""
-        why_left = None
+        self.are_keys_deleted = True
+        # Only an interrupted load has such commands, and it has no report.
         if self._last_generator is not None and self._last_generator.is_waiting:
-            why_left = "a node has not answered some commands, and may execute them later"
+            self._warn_of_keys("a node has not answered some commands, and may execute them later")
         try:
-            if self._keys.has_queues:
-                self._returning.wait_for_all(self._keys.name)
+            returning_jobs.wait_for_all(self._nodes, self._keys.of_jobs)
+        except admin.Unsupported:
+            self._warn_of_keys("an earlier release cannot tell whether popped jobs will return")
+            self.are_keys_deleted = None
         except EraftError as error:
-            why_left = f"the wait for their popped jobs has failed: {error}"
+            self._warn_of_keys(f"the wait for their popped jobs has failed: {error}")
+            self.are_keys_deleted = False
         try:
             self._keys.delete(self._topology)
         except EraftError as error:
-            why_left = f"deleting them has failed: {error}"
-        return why_left
+            self._warn_of_keys(f"deleting them has failed: {error}")
+            self.are_keys_deleted = False
+        progress_line.clear()
+
+    def _warn_of_keys(self, reason: str) -> None:
+        progress_line.clear()
+        left = f"keys whose names contain {self._keys.name} may be left"
+        print(f"eraft: {left}, as {reason}", file=sys.stderr)
 
     async def _measure_all(self) -> list[dict[str, Any]]:
         names = self._load.ops

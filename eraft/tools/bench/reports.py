@@ -54,7 +54,8 @@ def _load(report: Report) -> str:
 
 
 def has_errors(report: Report) -> bool:
-    return any(row["errors"] for row in report["operations"]) or not report["keys_deleted"]
+    has_failed = any(row["errors"] for row in report["operations"])
+    return has_failed or report["keys_deleted"] is False
 
 
 def are_down(node_ids: Sequence[int]) -> str:

@@ -49,9 +49,9 @@ class RunKeys:
         """The keys of the job loads that have no number."""
 
     @property
-    def has_queues(self) -> bool:
-        """Whether the run has used keys from which it pops."""
-        return bool(self._of_jobs)
+    def of_jobs(self) -> list[str]:
+        """The keys that the run has used for jobs. Only from these does it pop."""
+        return sorted(self._of_jobs)
 
     def operation(self, operation: Operation) -> Operation:
         """Return an operation on the keys of this run."""

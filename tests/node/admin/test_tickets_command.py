@@ -5,12 +5,10 @@ import json
 import pytest
 
 from eraft import limits
-from eraft.databases import BUCKET_OF
-from eraft.types import BUCKETS
+from eraft.databases import BUCKET_OF, DATABASES
 from tests.node.relay.fronts import FRONT, answer, leader_of, shard_of, standalone
+from tests.sim.opening import opened
 from tests.sim.world import World
-
-BUCKET = BUCKET_OF[0]
 
 
 @pytest.fixture
@@ -18,13 +16,13 @@ def world() -> World:
     return standalone()
 
 
-def count(world: World, text: str, database: int = 0) -> int:
-    reply = world.admin(leader_of(world, database), "TICKETS", str(BUCKET_OF[database]), text)
+def count(world: World, key: str, database: int = 0) -> int:
+    reply = world.admin(leader_of(world, database), "TICKETS", str(database), key)
     return json.loads(reply.partition(b"\r\n")[2])["tickets"]
 
 
-def test_only_the_pops_from_matching_keys_of_the_bucket_count(world: World) -> None:
-    for command in ("BRPOP other a:mine:1 0", "BLPOP a:mine:2 0", "BRPOP other 0"):
+def test_only_the_pops_from_the_key_in_its_database_count(world: World) -> None:
+    for command in ("BRPOP other mine 0", "BLPOP mine 0", "BRPOP other mine:2 0"):
         world.connect(FRONT).send(command)
     world.tick(4)
     assert [count(world, it) for it in ("mine", "other", "BRPOP")] == [2, 2, 0]
@@ -43,19 +41,28 @@ def test_a_job_counts_until_it_has_returned_from_a_dead_node(world: World) -> No
 
 def test_only_a_leader_with_a_majority_answers(world: World) -> None:
     leader = leader_of(world)
-    assert b"does not lead" in world.admin(FRONT, "TICKETS", str(BUCKET), "mine")
+    assert b"does not lead" in world.admin(FRONT, "TICKETS", "0", "mine")
     world.isolate(leader)
-    assert world.admin(leader, "TICKETS", str(BUCKET), "mine").startswith(b"-ERR")
+    assert world.admin(leader, "TICKETS", "0", "mine").startswith(b"-ERR")
 
 
 def test_a_bucket_that_leaves_during_the_read_is_not_counted(world: World) -> None:
-    replies = world.send_admin(leader_of(world), "TICKETS", BUCKET, "mine").replies
+    replies = world.send_admin(leader_of(world), "TICKETS", 0, "mine").replies
     served = shard_of(world).state_machine.ownership.served
-    served[BUCKET] = 0
+    served[BUCKET_OF[0]] = 0
     world.until(lambda: bool(replies.output))
     assert b"does not lead" in replies.take()
 
 
-@pytest.mark.parametrize("words", [f"{BUCKETS} a", "-1 a", "x a", "1", "1 a b"])
+def test_in_cluster_mode_a_key_has_no_tag() -> None:
+    world = opened()
+    leader = world.leader(1)
+    world.connect(leader).send("BRPOP mine 0")
+    world.tick(4)
+    assert b'{"tickets":1}' in world.admin(leader, "TICKETS", "0", "mine")
+    assert b"only database 0" in world.admin(leader, "TICKETS", "1", "mine")
+
+
+@pytest.mark.parametrize("words", [f"{DATABASES} a", "-1 a", "x a", "1", "1 a b"])
 def test_wrong_arguments_are_refused(world: World, words: str) -> None:
     assert b"unknown command" in world.admin(leader_of(world), "TICKETS", *words.split())

@@ -3,12 +3,12 @@
 import pytest
 
 from eraft import limits
+from eraft.node.monitoring.queues import group_queues
 from tests.node.monitoring.site import SAMPLE, Site
 
 pytestmark = [pytest.mark.slow, pytest.mark.ci]
 
 QUEUES = 100
-"""More than one sample examines."""
 
 
 def usage(site: Site) -> dict:
@@ -16,12 +16,15 @@ def usage(site: Site) -> dict:
 
 
 @pytest.mark.parametrize("is_stored", [True, False], ids=["stop", "crash"])
-def test_after_a_restart_of_all_nodes_no_incomplete_list_passes_for_whole(is_stored: bool) -> None:
+def test_after_a_restart_of_all_nodes_no_incomplete_list_passes_for_whole(
+    is_stored: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "KEYS_EXAMINED", 4)
+    monkeypatch.setattr(group_queues, "_FIRST_EXAMINED", QUEUES // 3)
     site = Site()
     world = site.world
     site.do(*(f"HSET bull:q{n}:meta version 6" for n in range(QUEUES)))
     site.do(*(f"LPUSH bull:q{n}:wait 1" for n in range(QUEUES)))
-    assert QUEUES > limits.KEYS_EXAMINED
     for node_id in world.ids:
         (world.stop if is_stored else world.crash)(node_id)
     for node_id in world.ids:
@@ -43,9 +46,9 @@ def test_a_group_without_a_leader_is_unsearched() -> None:
     assert usage(site)["unsearched_groups"] == [1]
 
 
-def test_queues_that_are_written_all_the_time_do_not_prolong_the_search() -> None:
+def test_other_keys_that_are_written_all_the_time_delay_no_new_leader() -> None:
     site = Site()
+    site.run(*(f"ZADD other:#-{n} 1 a" for n in range(limits.KEYS_MATCHED)), samples=3)
     site.world.crash(site.world.leader(1))
-    site.tick(SAMPLE)
-    site.run(*(f"HSET bull:#-{n}:meta version 6" for n in range(2 * limits.KEYS_EXAMINED)))
+    site.tick(2 * SAMPLE + SAMPLE // 2)
     assert usage(site)["unsearched_groups"] == []

@@ -10,13 +10,13 @@ import pytest
 from redis import Redis
 
 from eraft._impl import TRACED
-from eraft.tools.bench import load_generator, returning_jobs, run_keys
+from eraft.tools.bench import load_generator, reports, returning_jobs, run_keys
 from eraft.tools.bench.jobs import JOBS
 from eraft.tools.bench.load_generator import LoadGenerator, StandaloneTopology
 from eraft.tools.bench.measuring import Load, measure
 from eraft.tools.bench.operations import NAMES
 from eraft.tools.bench.run_keys import RunKeys
-from eraft.tools.cluster_client import status_report
+from eraft.tools.cluster_client import admin, status_report
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 
@@ -144,7 +144,7 @@ def test_jobs_that_do_not_return_in_time_are_named(cluster, client, monkeypatch,
     monkeypatch.setattr(run_keys.secrets, "token_hex", lambda _: "2")
     leader = cluster.wait_for_leader(1)
     with client.client() as worker:
-        worker.connection.send_command("BRPOP", "{bench}:eraft-bench-2:other", 0)
+        worker.connection.send_command("BZPOPMIN", "{bench}:eraft-bench-2:list", 0)
         wait_until(lambda: cluster.node_status(leader)["tickets"], "the worker waits")
         load = Load(ops=["set", "list"], clients=CLIENTS, requests=REQUESTS, keys=20)
         report = measure(status_of(cluster), load, None)
@@ -152,6 +152,26 @@ def test_jobs_that_do_not_return_in_time_are_named(cluster, client, monkeypatch,
     assert not report["keys_deleted"]
     assert "eraft-bench-2 may be left, as the wait for their popped jobs" in capsys.readouterr().err
     assert contents(client) == OTHERS
+
+
+@pytest.mark.parametrize("is_leader_earlier", [False, True])
+def test_only_a_leader_of_an_earlier_release_leaves_the_deletion_in_doubt(
+    cluster: Cluster, client: Redis, monkeypatch, is_leader_earlier: bool
+) -> None:
+    """Such a node gets a command that it lacks in place of TICKETS."""
+    leader = cluster.node(cluster.wait_for_leader(1))["admin"]
+    ask = admin.ask
+
+    def ask_earlier(where: str, name: str, *rest, **options):
+        is_lacked = name == "TICKETS" and (where == leader) == is_leader_earlier
+        return ask(where, "LATER" if is_lacked else name, *rest, **options)
+
+    monkeypatch.setattr(admin, "ask", ask_earlier)
+    status = status_of(cluster)
+    status["nodes"].sort(key=lambda it: it["asked"] == leader)
+    report = measure(status, Load(ops=["list"], clients=CLIENTS, requests=REQUESTS), None)
+    assert report["keys_deleted"] is (None if is_leader_earlier else True)
+    assert not reports.has_errors(report)
 
 
 def test_writes_that_a_paused_node_may_still_execute_are_named(

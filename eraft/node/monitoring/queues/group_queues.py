@@ -37,12 +37,17 @@ _KINDS_TRIED: Final = 8
 """The max number of pairs of a library and a prefix that are tried for an operator's name."""
 _SCAN_STEPS: Final = 4
 """The max number of scan steps in one sample. A step reads limits.KEYS_MATCHED rows."""
+_FIRST_EXAMINED: Final = 8 * limits.KEYS_EXAMINED
+"""The max number of matches from a replica's start that one sample examines."""
 
 
 class GroupQueues:
     """Finds the queues of a replica, samples them, and forgets them."""
 
     def __init__(self, shard: ShardStateMachine, now_s: float) -> None:
+        assert shard.rows.matched is not None, "a node's replicas have that"
+        self._matched = shard.rows.matched
+        """The keys that have matched a library's pattern when they were stored or loaded."""
         self.shard = shard
         self.changed_s = now_s
         """When the replica began, or its buckets changed last."""
@@ -51,14 +56,15 @@ class GroupQueues:
         """When the replica was the serving leader last."""
         self.databases: frozenset[int] = frozenset()
         """The databases that had a known queue in the last sample. Only a leader updates this."""
-        self._first_matches: int | None = None
-        """How many of the matches from the replica's start are still to be examined. None until the
-        replica has all of its keys."""
         self._scan = KeyScan(shard.rows, libraries.PATTERNS)
         self.queues = WatchList(self._scan.note_missed)
         self.dead_lists = GroupDeadLists(shard.rows, self.queues)
         self._offered: set[bytes] = set()
         """The row keys of the longest collections about which the libraries have been asked."""
+        self._has_begun = False
+        """Whether `begin_search` has taken the matches from the replica's start."""
+        self._first = deque[bytes]()
+        """Those of these matches about which the libraries have yet to be asked."""
         self._scanned = deque[bytes]()
         """The row keys that the scan has found, and the libraries have yet to be asked about."""
         self._round = deque[Identity]()
@@ -69,26 +75,28 @@ class GroupQueues:
 
     @property
     def is_searched(self) -> bool:
-        """Whether the keys that the replica had at its start have been examined for queues."""
-        return self._first_matches == 0
+        """Whether the matches from the replica's start have been examined."""
+        return self._has_begun and not self._first
 
-    def on_keys_complete(self) -> None:
-        """Called before each sample of a replica that has loaded its keys, and is the leader.
+    def begin_search(self) -> None:
+        """Take the matches from the replica's start, unless that is done. It must have its keys.
 
-        The first call matches the rows that the replica has replayed from its log. They would
-        otherwise be matched only when they are stored.
+        They are kept apart from the matches of later writes, which never end on a busy node.
         """
         rows = self.shard.rows
-        if self._first_matches is None and rows.matched is not None and not rows.partial:
-            rows.note_unwritten()
-            self._first_matches = rows.matched.count
+        if self._has_begun or rows.partial:
+            return
+        self._has_begun = True
+        # The rows that the replica has replayed from its log may not be stored yet.
+        rows.note_unwritten()
+        self._note_missed()
+        self._first.extend(self._matched.take())
 
     def find(
         self, readers: Readers, standalone: bool, named: Watched, now_s: float
     ) -> Iterator[None]:
         """Bring the set of queues up to date, in steps between which entries may be applied."""
         rows = self.shard.rows
-        assert rows.matched is not None, "a node's replicas have that"
         if self._version != self.shard.ownership.version:
             self._version = self.shard.ownership.version
             self.changed_s = now_s
@@ -98,21 +106,14 @@ class GroupQueues:
             if self._is_over(readers(database), queue, now_s):
                 self.queues.drop(identity)
         yield from self._sample_omitted(readers, now_s)
-        # `matched` collects the written keys that match a pattern. Once it is full, it misses some.
-        if rows.matched.is_full:
-            self._scan.note_missed()
-        if rows.matched.is_full_for(dead_jobs.PATTERN.text):
-            self.dead_lists.scan.note_missed()
+        self._note_missed()
         yield from self._find_missed()
         # A scanned key is kept until the watch list has room. It then comes before the matched
         # keys, because otherwise busy queues would always take that room.
         scanned = _take(self._scanned, min(self.queues.room, limits.KEYS_EXAMINED))
-        matched = [*rows.matched.take(limits.KEYS_EXAMINED)]
-        if self._first_matches:
-            left = max(self._first_matches - len(matched), 0)
-            # A key that matches several patterns was counted for each, but is taken only once.
-            self._first_matches = min(left, rows.matched.count)
-        for row_key in dict.fromkeys((*scanned, *matched, *self._longest())):
+        first = _take(self._first, _FIRST_EXAMINED)
+        matched = self._matched.take(limits.KEYS_EXAMINED)
+        for row_key in dict.fromkeys((*scanned, *first, *matched, *self._longest())):
             database, key = split_row_key(row_key, standalone)
             read = readers(database)
             if read.serves(key) and not read.is_fenced(key):
@@ -121,7 +122,7 @@ class GroupQueues:
                 yield
             elif self.shard.imports or read.is_fenced(key):
                 # The key may become readable after a move or a restore, so keep it as a candidate.
-                rows.matched.note({row_key: rows.get(row_key)})
+                self._matched.note({row_key: rows.get(row_key)})
         for row_key, pop in self._awaited().items():
             database, key = split_row_key(row_key, standalone)
             read = readers(database)
@@ -164,6 +165,13 @@ class GroupQueues:
         # The replica counts the elements that are added to each key that a sample has asked about.
         for row_key in self.shard.rows.arrivals.keys() - self._row_keys:
             del self.shard.rows.arrivals[row_key]
+
+    def _note_missed(self) -> None:
+        """Tell the scans if there is no room for matches, so that some may have been missed."""
+        if self._matched.is_full:
+            self._scan.note_missed()
+        if self._matched.is_full_for(dead_jobs.PATTERN.text):
+            self.dead_lists.scan.note_missed()
 
     def _find_missed(self) -> Iterator[None]:
         """Scan for missed keys, but only while the watch list has to omit queues."""

@@ -49,7 +49,7 @@ class QueueSampler:
         """The keys of these queues and the longest other ones, the stuck ones first."""
         self.has_more_keys = False
         self._searched: frozenset[int] = frozenset()
-        """The groups of which `jobs` has all queues that were there when their replicas began."""
+        """The groups whose queues in `jobs` come from a finished search: see `is_searched`."""
         self._node = node
         self._reported = reported
         self._groups: dict[int, tuple[GroupQueues, Collections]] = {}
@@ -129,8 +129,8 @@ class QueueSampler:
             others = [it for it in reported if (it.node_id, it.record.gid) != (node.node_id, gid)]
             steps = self._read(gid, group, readers, others)
             index = self._note_rows(group)
-            if index is not None and (replica := self._replica(gid, group)) and replica.serving:
-                group.on_keys_complete()
+            if index is not None and self._is_caught_up(gid, group):
+                group.begin_search()
             while (replica := self._replica(gid, group)) is not None:
                 # Take a step unless the rows are torn. `self` only marks the end of the steps.
                 if not group.shard.rows.partial and next(steps, self) is self:
@@ -208,6 +208,13 @@ class QueueSampler:
         """Return the replica of a group, unless it has gone or has got other rows meanwhile."""
         it = self._node.replicas.get(gid)
         return it if isinstance(it, ShardReplica) and it.state_machine is group.shard else None
+
+    def _is_caught_up(self, gid: int, group: GroupQueues) -> bool:
+        """Return whether a replica leads, or has applied all that its leader has told it to."""
+        replica = self._replica(gid, group)
+        if replica is None:
+            return False
+        return replica.serving or (replica.following and replica.applied >= replica.raft.commit)
 
     def _readers(self, group: GroupQueues) -> Readers:
         return self._readers_at(group, self._node.turn.wall_ms)
