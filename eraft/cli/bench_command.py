@@ -60,7 +60,8 @@ The benchmark uses only keys of its own. They begin with `key:`, `counter:`, `hi
 that reads, or a ratio, it writes as many keys as --keys says. It deletes its keys at the end,
 also after an error or Ctrl-C. Before that, it waits until none of its popped jobs can return
 to a queue. That takes 10 s or more if a node has failed. A leader of a release before 0.30.0
-cannot tell, so the benchmark then warns, and `keys_deleted` is null in its JSON.
+cannot tell, so the benchmark then warns, and `keys_deleted` is null in its JSON. It also warns
+if a node hangs, because that node may still write some of the keys when it resumes.
 
 With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
 on the node that leads it. If that database has a size, the benchmark's keys count against it,
@@ -69,7 +70,7 @@ so a cache may evict your keys for them.
 Each client waits for the replies to one pipeline before it sends the next. After MOVED,
 TRYAGAIN or CLUSTERDOWN, it sends the command again and counts a retry. Latency is measured
 from the first attempt. With --rate, it is measured from the time at which the command was
-scheduled, even if no client was free.
+scheduled, even if no client was free. A command that has no reply after 60 s counts as an error.
 
 --compare needs no running cluster. It starts a cluster of compiled nodes and then one of
 pure-Python nodes, in a new subdirectory of the current directory, and removes both afterwards.

@@ -5,8 +5,12 @@ import urllib.request
 from collections.abc import Iterator
 
 import pytest
+from redis import Redis
 
-from tests.cli.local import eraft, wait_until
+from eraft.cli.main import main
+from eraft.cli.queues import lookup
+from eraft.tools.cluster_client.nodes import Nodes
+from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.ci
@@ -58,4 +62,38 @@ def test_a_list_that_may_lack_queues_says_so(cluster: Cluster) -> None:
     finally:
         cluster.repair()
     assert json.loads(result.stdout)["unsearched_groups"] == [1, 2]
-    assert "still looking for the queues of groups 1 and 2" in result.stderr
+    assert "some queues of groups 1 and 2 may be missing" in result.stderr
+
+
+@pytest.mark.system
+def test_a_search_says_if_a_lost_group_may_have_a_queue_of_the_same_name(
+    tmp_path, monkeypatch, capsys
+) -> None:
+    monkeypatch.setattr(lookup, "_SEARCH_S", 0.0)
+    flags = ("--mode", "standalone", "--groups", 2, "--nodes", 4, "--replicas", 1)
+    with running(tmp_path / "c", *flags) as cluster:
+        directory = "--dir", str(cluster.directory)
+        with Redis.from_url(cluster.url()) as client:
+            client.lpush("bull:mail:wait", 1)
+            client.hset("bull:mail:meta", "version", 6)
+        wait_until(lambda: '"mail"' in eraft("queues", *directory).stdout, "it is listed")
+        lost = 3 - cluster.group_of(0)
+        cluster.do("kill", next(it for it in cluster.names() if lost in cluster.groups(it)))
+        find = ["queues", "find", "mail", "text", "--json", *directory]
+        wait_until(lambda: main(find) == 1, "the group is known to be lost")
+        out, err = capsys.readouterr()
+        assert lost in json.loads(out.splitlines()[-1])["unsearched_groups"]
+        assert "this is the queue in db0" in err
+        assert (main([*find, "--database", "0"]), capsys.readouterr().err) == (0, "")
+
+
+def test_a_list_waits_until_all_groups_are_searched(answering, monkeypatch, capsys) -> None:
+    def node(*unsearched: int) -> str:
+        usage = json.dumps({"job_queues": [], "unsearched_groups": unsearched}).encode()
+        return answering(b"$%d\r\n%b\r\n" % (len(usage), usage))
+
+    monkeypatch.setattr(lookup, "_SEARCH_S", WAIT_S)
+    asked = iter([node(1, 2), node(2), node()])
+    monkeypatch.setattr(Nodes, "first", property(lambda _: next(asked)))
+    assert lookup.ask_usage(Nodes({1: ""}))["unsearched_groups"] == []
+    assert capsys.readouterr().err == ""

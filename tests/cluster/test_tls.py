@@ -15,6 +15,7 @@ from redis import Redis
 from redis.cluster import RedisCluster
 
 from eraft.tools.certificates import ca
+from eraft.tools.cluster_client import admin
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Node, Wire
 
@@ -128,6 +129,20 @@ def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_ca(
     assert known == {node.tls_port for node in nodes}
     load_with_a_certificate(nodes[0], certs, encrypted, len(keys))
     renew_ca(nodes, certs, encrypted)
+
+
+@pytest.mark.system
+def test_a_certificate_does_not_suffice_to_read_jobs(nodes: list[Secured], certs: Path) -> None:
+    for node in nodes:
+        node.run()
+    nodes[0].wait_answers().open(*NODES)
+    admin.ask(nodes[0].admin, "META", "WATCH", 0, "mail", 60)
+    admin.ask(nodes[0].admin, "META", "SETUSER", "default", "resetpass", ">secret")
+
+    def error() -> str:
+        return eraft(*operator(certs), "queues", "show", "mail", "--node", nodes[0].admin).stderr
+
+    wait_until(lambda: "a certificate is not enough" in error(), "the command asks for a user")
 
 
 def renew_ca(nodes: list[Secured], certs: Path, client: Any) -> None:

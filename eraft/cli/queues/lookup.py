@@ -6,13 +6,15 @@ import argparse
 import os
 import sys
 import time
+from collections.abc import Callable
 from typing import Final
 
 from eraft import limits, quoting
+from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import listed
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.cluster_client.status_report import NO_USAGE, Status
 from eraft.tools.failures import CommandFailed
 
@@ -21,20 +23,35 @@ _SEARCH_S: Final = 3 * limits.USAGE_SAMPLE_S
 _POLL_S: Final = 0.2
 
 
-def ask_usage(nodes: Nodes) -> Status:
-    """Return the usage once all queues are found. If that takes too long, warn and return it."""
+def ask_usage(nodes: Nodes, is_enough: Callable[[Status], bool] = lambda _: False) -> Status:
+    """Return the usage once all queues are found, or once it `is_enough` for the caller.
+
+    If that takes too long, print a warning. Only then does the result have `unsearched_groups`.
+    """
     deadline_s = time.monotonic() + _SEARCH_S
-    while (usage := _ask_once(nodes))["unsearched_groups"]:
+    while (usage := _ask_once(nodes))["unsearched_groups"] and not is_enough(usage):
         if time.monotonic() >= deadline_s:
-            groups = listed("group", usage["unsearched_groups"])
             print(
-                f"warning: eraft is still looking for the queues of {groups}, so some may be"
-                " missing. If that lasts, see `eraft status`.",
+                f"warning: some queues of {listed('group', usage['unsearched_groups'])} may be"
+                " missing, as a leader is still looking for them, or there is none."
+                " If that lasts, see `eraft status`.",
                 file=sys.stderr,
             )
-            break
+            return usage
         time.sleep(_POLL_S)
-    return usage
+    return usage | {"unsearched_groups": []}
+
+
+def ask_usage_of(nodes: Nodes, args: argparse.Namespace) -> Status:
+    """Return the usage for a command about one queue. It does not wait for other groups in vain."""
+
+    def has_only_match(usage: Status) -> bool:
+        # In standalone mode, a database of another group may have a queue of the same name.
+        return bool(matching(usage, args)) and (
+            args.database is not None or mode_of(nodes) != STANDALONE
+        )
+
+    return ask_usage(nodes, has_only_match)
 
 
 def _ask_once(nodes: Nodes) -> Status:
@@ -70,11 +87,9 @@ def ambiguous(args: argparse.Namespace, queues: list[Status]) -> ConfigError:
     return ConfigError(f"{quoting.shown(args.queue)} can mean {those}: {advice}")
 
 
-def chosen(nodes: Nodes, args: argparse.Namespace) -> Status | None:
+def chosen(usage: Status, args: argparse.Namespace) -> Status | None:
     """Return the queue that the arguments name, None if there is none."""
-    queues = [
-        it for it in matching(ask_usage(nodes), args) if args.library in (None, it["library"])
-    ]
+    queues = [it for it in matching(usage, args) if args.library in (None, it["library"])]
     if len(queues) > 1:
         raise ambiguous(args, queues)
     return queues[0] if queues else None
@@ -83,4 +98,5 @@ def chosen(nodes: Nodes, args: argparse.Namespace) -> Status | None:
 def not_known(args: argparse.Namespace) -> str:
     """Return the start of the error for a name that no queue has."""
     within = " there" if args.database is not None or args.library else ""
-    return f"no queue {quoting.shown(args.queue)} is known{within}: see `eraft queues`"
+    name = quoting.shown(args.queue)
+    return f"no queue {name} is known{within}, or you may not read its key: see `eraft queues`"

@@ -173,7 +173,7 @@ def _no_queues(usage: Status) -> str:
 
 def _watch(args: argparse.Namespace) -> int:
     nodes = named_nodes(args)
-    queues = lookup.matching(lookup.ask_usage(nodes), args)
+    queues = lookup.matching(lookup.ask_usage_of(nodes, args), args)
     if len({it["database"] for it in queues}) > 1:
         raise lookup.ambiguous(args, queues)
     database = args.database or (queues[0]["database"] if queues else 0)

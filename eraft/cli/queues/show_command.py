@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice
+from typing import Final
 
 import orjson
 
@@ -25,6 +26,11 @@ from eraft.tools.cluster_client.status_report import Status
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
 
+_NEEDS_USER: Final = (
+    "NOAUTH jobs are read with the rights of a user, so a certificate is not enough:"
+    " give --user and --password-file"
+)
+
 
 class _LeaderChanged(CommandFailed):
     """The node that has reported a queue no longer leads its group."""
@@ -32,7 +38,7 @@ class _LeaderChanged(CommandFailed):
 
 def run(args: argparse.Namespace) -> int:
     attempt = partial(_find_jobs, named_nodes(args), args)
-    search, jobs = through_elections(attempt, retried=_LeaderChanged)
+    search, jobs, unsearched_groups = through_elections(attempt, retried=_LeaderChanged)
     progress_line.clear()
     if args.json:
         fields = {
@@ -41,6 +47,7 @@ def run(args: argparse.Namespace) -> int:
             "complete": search.is_complete,
             "omits_active": search.omits_active,
             "omits_dead": search.omits_dead,
+            "unsearched_groups": unsearched_groups,
         }
         print(orjson.dumps({"jobs": jobs, **fields}).decode())
     else:
@@ -51,18 +58,29 @@ def run(args: argparse.Namespace) -> int:
         print("you may not read the keys that it shares with other queues", file=sys.stderr)
     if search.omits_dead:
         print("you may not read the keys of its dead jobs", file=sys.stderr)
-    return int(search.is_outrun or search.is_partial or search.omits_dead)
+    if unsearched_groups:
+        print(
+            f"this is the queue in db{search.database}, but another database may have one of the"
+            " same name: give --database",
+            file=sys.stderr,
+        )
+    is_incomplete = search.is_outrun or search.is_partial or search.omits_dead
+    return int(is_incomplete or bool(unsearched_groups))
 
 
-def _find_jobs(nodes: Nodes, args: argparse.Namespace) -> tuple[_Search, list[Status]]:
-    if (queue := lookup.chosen(nodes, args)) is None:
+def _find_jobs(nodes: Nodes, args: argparse.Namespace) -> tuple[_Search, list[Status], list[int]]:
+    """Return the search, its jobs, and the groups that may have another queue of this name."""
+    usage = lookup.ask_usage_of(nodes, args)
+    if (queue := lookup.chosen(usage, args)) is None:
         raise CommandFailed(f"{lookup.not_known(args)}, or name its key with `eraft queues watch`")
     search = _Search(nodes, queue, args)
     try:
-        return search, list(islice(search.jobs(), args.limit))
+        return search, list(islice(search.jobs(), args.limit)), usage["unsearched_groups"]
     except admin.Refused as error:
         if str(error).startswith(("MOVED", "CLUSTERDOWN")):
             raise _LeaderChanged(f"the group of the queue has no steady leader: {error}") from error
+        if str(error).startswith("NOAUTH"):
+            raise CommandFailed(_NEEDS_USER) from error
         raise
 
 
@@ -75,6 +93,7 @@ class _Search:
     """The pages of a queue, as one sequence of jobs."""
 
     def __init__(self, nodes: Nodes, queue: Status, args: argparse.Namespace) -> None:
+        self.database: int = queue["database"]
         self.searched = 0
         self.total = 0
         self.is_complete = False

@@ -35,6 +35,9 @@ from eraft.types import BUCKETS
 RETRY_DELAY_S = 0.01
 GIVE_UP_S = 30.0
 """A refused command is sent again until this long after its window was first sent."""
+SILENCE_S = 60.0
+"""A window that is unanswered this long after it was sent ends in errors, as its node hangs."""
+SILENCE_CHECK_S = 1.0
 REFRESH_EVERY_S = 1.0
 DRAIN_S = 10.0
 """A run that is cancelled waits so long for the replies to the commands that it has sent."""
@@ -209,6 +212,7 @@ class LoadGenerator:
         self._end_s = inf
         self.is_denied = False
         """Whether the user lacks the right to a command. That ends the warm-up and the run."""
+        self._has_abandoned = False
         self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
         self._free: deque[tuple[_Client, float]] = deque()
         """The clients without a window, each with the time since when."""
@@ -239,6 +243,7 @@ class LoadGenerator:
         self._started_s = self._planned_s = time.perf_counter()
         self._end_s = self._started_s + (inf if seconds is None else seconds)
         self._free = deque((client, self._started_s) for client in self._clients)
+        watchdog = asyncio.create_task(self._abandon_silent_windows())
         try:
             self._dispatch()
             await asyncio.shield(self._all_done)
@@ -249,7 +254,14 @@ class LoadGenerator:
             await asyncio.wait([self._all_done], timeout=DRAIN_S)
             raise
         finally:
+            watchdog.cancel()
             self._alarm.close()
+
+    async def _abandon_silent_windows(self) -> None:
+        while True:
+            await asyncio.sleep(SILENCE_CHECK_S)
+            for client in self._clients:
+                self._has_abandoned |= client.abandon_if_silent()
 
     def _close(self) -> None:
         for client in self._clients:
@@ -260,9 +272,9 @@ class LoadGenerator:
         self._left = 0
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether some commands have no reply yet."""
-        return len(self._free) < len(self._clients)
+    def has_unanswered(self) -> bool:
+        """Whether a node that hangs may still execute some commands."""
+        return self._has_abandoned or len(self._free) < len(self._clients)
 
     @property
     def share_done(self) -> float:
@@ -406,6 +418,17 @@ class _Client:
         if count:
             self.failed(f"{where}: connection lost, outcome unknown", count)
 
+    def abandon_if_silent(self) -> bool:
+        """Fail the commands that have waited for SILENCE_S; return whether there were any."""
+        if time.perf_counter() - self._sent_s < SILENCE_S:
+            return False
+        # All are closed first, because the last failure may start the next window at once.
+        silent = {where: it.abandon() for where, it in self._channels.items() if it.is_waiting}
+        for where, count in silent.items():
+            self._generator.refresh()
+            self.failed(f"{where}: no reply for {SILENCE_S:g} s, outcome unknown", count)
+        return bool(silent)
+
     def close(self) -> None:
         for channel in self._channels.values():
             channel.close()
@@ -426,6 +449,10 @@ class _Worker(_Client):
         # The window also waits for one push per pop. The producer reports those to `_finish`.
         self._waiting += len(window)
         self._producer.start(list(islice(self._pushes, len(window))), started_s)
+
+    def abandon_if_silent(self) -> bool:
+        has_lost_pushes = self._producer.abandon_if_silent()
+        return super().abandon_if_silent() or has_lost_pushes
 
     def close(self) -> None:
         super().close()
@@ -482,6 +509,16 @@ class _Channel(asyncio.Protocol):
         self._write = transport.write
         self._write(b"".join(self._unsent))
         self._unsent.clear()
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the connection is open, and some of its commands have no reply."""
+        return bool(self._pending) and not self.closed
+
+    def abandon(self) -> int:
+        """Close the connection; return the number of commands without a reply."""
+        self.close()
+        return len(self._pending)
 
     def close(self) -> None:
         self._connecting.cancel()

@@ -251,7 +251,8 @@ class Bench:
         self._pids = pids
         self._keys = RunKeys(load.keys)
         self._is_interrupted = False
-        self._last_generator: LoadGenerator | None = None
+        self._has_unanswered = False
+        """Whether a node that hangs may still execute some commands of the run."""
         ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
@@ -281,9 +282,6 @@ class Bench:
         if sys.stderr.isatty():
             progress_line.show("deleting the keys of this run")
         self.are_keys_deleted = True
-        # Only an interrupted load has such commands, and it has no report.
-        if self._last_generator is not None and self._last_generator.is_waiting:
-            self._warn_of_keys("a node has not answered some commands, and may execute them later")
         try:
             returning_jobs.wait_for_all(self._nodes, self._keys.of_jobs)
         except admin.Unsupported:
@@ -291,6 +289,9 @@ class Bench:
             self.are_keys_deleted = None
         except EraftError as error:
             self._warn_of_keys(f"the wait for their popped jobs has failed: {error}")
+            self.are_keys_deleted = False
+        if self._has_unanswered:
+            self._warn_of_keys("a node has not answered some commands, and may execute them later")
             self.are_keys_deleted = False
         try:
             self._keys.delete(self._topology)
@@ -326,8 +327,7 @@ class Bench:
         generator = LoadGenerator(
             self._topology, encoder, numbers, FILL_CLIENTS, FILL_PIPELINE, keys, None
         )
-        self._last_generator = generator
-        await with_progress("fill", generator, generator.run())
+        await self._watch("fill", generator, generator.run())
         if errors := generator.outcome.errors:
             counted = "; ".join(f"{count:,} x {why}" for why, count in errors.items())
             raise CommandFailed(f"the keys could not be written: {counted}")
@@ -338,16 +338,22 @@ class Bench:
             is_ycsb = any(it.ycsb for it in on_keys([name]))
             zipf = operations.YCSB_ZIPF if is_ycsb else 0.0
         generator = self._generator(name, zipf, chance)
-        self._last_generator = generator
         if self.warm_up_s:
-            await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
+            await self._watch("warm-up", generator, generator.warm_up(self.warm_up_s))
         before = self._times()
-        await with_progress(name, generator, generator.run())
+        await self._watch(name, generator, generator.run())
         after = self._times()
         nodes_s = [used_s - before.nodes_s[pid] for pid, used_s in after.nodes_s.items()]
         own_s = after.own_s - before.own_s
         wait_s = after.waited_s - before.waited_s
         return {**report_row(name, generator.outcome, nodes_s, own_s, wait_s), "zipf": zipf}
+
+    async def _watch(self, name: str, generator: LoadGenerator, work: Awaitable[object]) -> None:
+        """Wait for a generator's work, and note whether it has left commands unanswered."""
+        try:
+            await with_progress(name, generator, work)
+        finally:
+            self._has_unanswered |= generator.has_unanswered
 
     def _generator(self, name: str, zipf: float, chance: Random) -> LoadGenerator:
         """Prepare an operation on the keys of this run, and return its generator."""

@@ -118,6 +118,12 @@ def remarks(report: Report) -> list[str]:
 
 
 def _remarks(row: Row, rate_per_s: int | None) -> Iterator[str]:
+    if row["operations"]:
+        yield from _limits_of_figures(row, rate_per_s)
+    yield from (f"ERROR {count} x {text}" for text, count in row["errors"].items())
+
+
+def _limits_of_figures(row: Row, rate_per_s: int | None) -> Iterator[str]:
     if row["bench_cpu_share"] > GENERATOR_BUSY:
         yield "eraft bench kept a core busy; the cluster may be faster"
     elif row["bench_cpu_share"] + row["bench_wait_share"] > GENERATOR_BUSY:
@@ -126,7 +132,6 @@ def _remarks(row: Row, rate_per_s: int | None) -> Iterator[str]:
         yield f"the rate of {rate_per_s:,} a second was not reached; latencies include the backlog"
     elif row["bench_late_ms"] > NOTABLY_LATE * row["p50_ms"]:
         yield f"eraft bench itself adds {row['bench_late_ms']:.2f} ms to the mean latency"
-    yield from (f"ERROR {count} x {text}" for text, count in row["errors"].items())
 
 
 COMPARED_TITLES = (

@@ -48,7 +48,7 @@ def test_nodes_of_other_versions_know_the_fields_of_reports() -> None:
         *("commands_per_s", "latencies", "cpu_percent", "uptime_s", "ailments", "warnings"),
         *("damaged", "quarantined", "refusing", "moves", "vetoes"),
         *("commits", "reaches", "peer", "version", "busy_percent", "restoring", "stopped_scripts"),
-        *("caches", "is_patient", "sized"),
+        *("caches", "is_patient", "sized", "searching"),
     )
     assert Report._fields == sent
 

@@ -5,6 +5,7 @@ import pickle
 import pytest
 
 from eraft import limits
+from eraft.node.admin.admin_client import AdminClient
 from eraft.tools.cluster_client.admin import encode
 from tests.docs.pages import blocks
 from tests.jobs.payloads import celery, sidekiq
@@ -155,6 +156,17 @@ def test_a_job_whose_key_is_missing_or_of_a_wrong_type_hides_no_other(site: Site
     assert texts(page(site, "f(1", queue="rq odd")) == ["f(1)"]
     # A search that may not read the jobs must not pass for a complete one.
     assert "NOPERM" in page(site, queue="rq odd", user="narrow")
+
+
+def test_a_page_whose_connection_is_killed_is_answered(site: Site) -> None:
+    site.queues()
+    with site.world.acting(site.node_id) as node:
+        admin = AdminClient(node, lambda: None, lambda *_: None, watch=site.watches[site.node_id])
+        admin.receive(encode("JOBS", 4, "celery", "mail", "", "", ""))
+        reader = node.service.clients[max(node.service.clients)]
+        reader.close("CLIENT KILL", at_once=True)
+    site.world.until(lambda: bool(admin.replies.output))
+    assert b"CLIENT KILL" in admin.replies.take()
 
 
 def test_a_job_is_found_by_a_long_number_or_beside_half_an_emoji(site: Site) -> None:

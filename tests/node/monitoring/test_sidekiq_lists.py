@@ -65,6 +65,15 @@ def test_held_jobs_are_listed_and_found_once_under_their_queue(site: Site) -> No
     assert [search(site, it, "", "777")[0] for it in ("mail", "*")] == [[], ["[777]"]]
 
 
+def test_of_several_lists_the_one_of_a_wrong_type_is_named(site: Site) -> None:
+    hold(site, "p00", "mail", 1)
+    hold(site, "p01", "mail", 2)
+    site.queues()
+    site.do("SET eraft:working|p01|mail text")
+    error = site.admin("JOBS", 0, "sidekiq", "mail", "active", "", "")
+    assert 'key "eraft:working|p01|mail"' in error
+
+
 def test_a_worker_without_the_class_adds_to_the_sum_and_cannot_be_searched(site: Site) -> None:
     start(site, "with", busy=2)
     hold(site, "with", "mail", 1, 2)

@@ -46,6 +46,25 @@ def test_a_group_without_a_leader_is_unsearched() -> None:
     assert usage(site)["unsearched_groups"] == [1]
 
 
+def test_a_group_is_unsearched_while_its_leader_loads_its_keys() -> None:
+    site = Site()
+    world = site.world
+    for node_id in world.ids:
+        world.stop(node_id)
+    for node_id in world.ids:
+        site.start(node_id)
+    indexes = [it.replicas[1].rows.key_index for it in world.nodes.values()]
+    for index in indexes:
+        index.cursor = b""  # as in a large group
+    world.until(lambda: world.ready(1))
+    site.tick(3 * SAMPLE)
+    assert usage(site)["unsearched_groups"] == [1]
+    for index in indexes:
+        index.cursor = None
+    site.tick(3 * SAMPLE)
+    assert usage(site)["unsearched_groups"] == []
+
+
 def test_other_keys_that_are_written_all_the_time_delay_no_new_leader() -> None:
     site = Site()
     site.run(*(f"ZADD other:#-{n} 1 a" for n in range(limits.KEYS_MATCHED)), samples=3)

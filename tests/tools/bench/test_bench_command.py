@@ -13,6 +13,7 @@ import uvloop
 
 from eraft._impl import TRACED, hashing
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.bench import returning_jobs
 from eraft.tools.bench.load_generator import (
     Latencies,
     LoadGenerator,
@@ -21,9 +22,11 @@ from eraft.tools.bench.load_generator import (
     Workload,
     reply_end,
 )
-from eraft.tools.bench.measuring import client_addresses, is_here, measurable
+from eraft.tools.bench.measuring import admin_ports, client_addresses, is_here, measurable
 from eraft.tools.bench.operations import NAMES
-from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
+from eraft.tools.cluster_client import admin, status_report
+from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft, wait_until
+from tests.cluster.nodes import Wire, command
 
 measures = pytest.mark.skipif(TRACED, reason="traced: refused, as test_a_traced_build tells")
 
@@ -116,6 +119,23 @@ def test_another_implementation_is_refused(local):
     assert result.returncode == 2
     assert f"runs the implementation {impl}, not {other}" in result.stderr
     assert result.stdout == ""
+
+
+@pytest.mark.slow
+def test_a_pop_from_a_queue_of_the_run_is_awaited_in_cluster_mode(local, monkeypatch):
+    monkeypatch.setattr(returning_jobs, "_PATIENCE_S", 0.0)
+    status = status_report.gather({0: local.node("n1")["admin"]})
+    topology = Topology([local.node("n1")["client"]])
+    topology.learn()
+    key = b"{bench}:mine:list"
+    with Wire(topology.owners[hashing.bucket_of(key)]) as worker:
+        worker.send(command("BRPOP", key, 0))
+        wait_until(
+            lambda: any(admin.ask(it["admin"], "STATUS")["tickets"] for it in status["nodes"]),
+            "the worker waits",
+        )
+        with pytest.raises(EraftError, match="popped jobs can still return"):
+            returning_jobs.wait_for_all(admin_ports(status), [key.decode()])
 
 
 @pytest.mark.slow

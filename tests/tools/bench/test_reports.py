@@ -46,6 +46,10 @@ def test_a_report_says_what_limits_its_figures(figures, remark):
     assert reports.remarks(report(rate_per_s=5)) == []
 
 
+def test_a_run_without_operations_does_not_blame_the_generator():
+    assert reports.remarks(report(operations=0, bench_cpu_share=0.99)) == []
+
+
 def test_a_chart_says_that_a_node_is_down():
     degraded = report() | {"nodes_down": [2]}
     assert "node 2 is down" in reports.draw(degraded)

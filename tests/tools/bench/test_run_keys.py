@@ -174,8 +174,9 @@ def test_only_a_leader_of_an_earlier_release_leaves_the_deletion_in_doubt(
     assert not reports.has_errors(report)
 
 
+@pytest.mark.parametrize("op", ["set", "get"], ids=["load", "fill"])
 def test_writes_that_a_paused_node_may_still_execute_are_named(
-    cluster: Cluster, client: Redis, monkeypatch, capsys
+    cluster: Cluster, client: Redis, monkeypatch, capsys, op: str
 ) -> None:
     monkeypatch.setattr(load_generator, "DRAIN_S", 0.0)
     leader = cluster.wait_for_leader(1)
@@ -188,8 +189,25 @@ def test_writes_that_a_paused_node_may_still_execute_are_named(
 
     monkeypatch.setattr(LoadGenerator, "run", run_and_interrupt)
     with pytest.raises(KeyboardInterrupt):
-        measure(status_of(cluster), Load(ops=["set"], clients=CLIENTS, requests=REQUESTS), None)
+        measure(status_of(cluster), Load(ops=[op], clients=CLIENTS, requests=REQUESTS), None)
     assert "may be left, as a node has not answered" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("op", ["set", "list"])
+def test_a_run_gives_up_on_a_node_that_hangs(cluster, client, monkeypatch, op: str) -> None:
+    monkeypatch.setattr(load_generator, "SILENCE_S", 0.5)
+    leader = cluster.wait_for_leader(1)
+    run = LoadGenerator.run
+
+    async def pause_and_run(generator: LoadGenerator) -> None:
+        cluster.do("pause", leader)
+        await run(generator)
+
+    monkeypatch.setattr(LoadGenerator, "run", pause_and_run)
+    report = measure(status_of(cluster), Load(ops=[op], clients=CLIENTS, requests=CLIENTS), None)
+    (error,) = report["operations"][0]["errors"]
+    assert error.endswith("no reply for 0.5 s, outcome unknown")
+    assert (report["nodes_down"], report["keys_deleted"]) == ([int(leader[1:])], False)
 
 
 def test_keys_that_cannot_be_deleted_are_named(cluster: Cluster, client: Redis, tmp_path) -> None:

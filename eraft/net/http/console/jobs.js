@@ -78,7 +78,7 @@ function life(it) {
 function jobItem(it) {
   return make("li",
     make("p", make("b", it.name), " ", make("span.key", it.id), " ",
-      make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} bytes`)),
+      make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} ${it.size_bytes === 1 ? "byte" : "bytes"}`)),
     life(it),
     it.error && make("p.raised", it.error),
     it.why && make("p.soft", whyDead(it)),
