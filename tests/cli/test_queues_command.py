@@ -66,7 +66,7 @@ def test_a_list_that_may_lack_queues_says_so(cluster: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_a_search_says_if_a_lost_group_may_have_a_queue_of_the_same_name(
+def test_each_command_warns_if_a_lost_group_may_have_a_queue_of_the_same_name(
     tmp_path, monkeypatch, capsys
 ) -> None:
     monkeypatch.setattr(lookup, "_SEARCH_S", 0.0)
@@ -79,12 +79,22 @@ def test_a_search_says_if_a_lost_group_may_have_a_queue_of_the_same_name(
         wait_until(lambda: '"mail"' in eraft("queues", *directory).stdout, "it is listed")
         lost = 3 - cluster.group_of(0)
         cluster.do("kill", next(it for it in cluster.names() if lost in cluster.groups(it)))
-        find = ["queues", "find", "mail", "text", "--json", *directory]
-        wait_until(lambda: main(find) == 1, "the group is known to be lost")
-        out, err = capsys.readouterr()
-        assert lost in json.loads(out.splitlines()[-1])["unsearched_groups"]
-        assert "this is the queue in db0" in err
-        assert (main([*find, "--database", "0"]), capsys.readouterr().err) == (0, "")
+
+        def unsearched_groups() -> list[int]:
+            assert main(["queues", "show", "mail", "--json", *directory]) == 0
+            return json.loads(capsys.readouterr().out)["unsearched_groups"]
+
+        wait_until(lambda: unsearched_groups() == [lost], "the group is known to be lost")
+        for words in (
+            ("show", "mail", "--json"),
+            ("find", "mail", "text", "--json"),
+            ("requeue", "mail"),
+            ("watch", "mail"),
+        ):
+            command = ["queues", *words, *directory]
+            assert main(command) == 0
+            assert "is taken as the queue in db0" in capsys.readouterr().err
+            assert (main([*command, "--database", "0"]), capsys.readouterr().err) == (0, "")
 
 
 def test_a_list_waits_until_all_groups_are_searched(answering, monkeypatch, capsys) -> None:

@@ -43,15 +43,21 @@ def ask_usage(nodes: Nodes, is_enough: Callable[[Status], bool] = lambda _: Fals
 
 
 def ask_usage_of(nodes: Nodes, args: argparse.Namespace) -> Status:
-    """Return the usage for a command about one queue. It does not wait for other groups in vain."""
+    """Return the usage for a command about one queue. It does not wait for other groups in vain.
 
-    def has_only_match(usage: Status) -> bool:
-        # In standalone mode, a database of another group may have a queue of the same name.
-        return bool(matching(usage, args)) and (
-            args.database is not None or mode_of(nodes) != STANDALONE
+    A group that stays unsearched does not fail the command, because the queues of healthy groups
+    must stay within reach. If that group may have a queue of the same name, print a warning.
+    """
+    is_name_unique = args.database is not None or mode_of(nodes) != STANDALONE
+    usage = ask_usage(nodes, lambda it: is_name_unique and bool(matching(it, args)))
+    databases = {it["database"] for it in matching(usage, args)}
+    if usage["unsearched_groups"] and len(databases) == 1:
+        print(
+            f"warning: {quoting.shown(args.queue)} is taken as the queue in db{databases.pop()},"
+            " but another database may have one of the same name: give --database",
+            file=sys.stderr,
         )
-
-    return ask_usage(nodes, has_only_match)
+    return usage
 
 
 def _ask_once(nodes: Nodes) -> Status:

@@ -58,14 +58,7 @@ def run(args: argparse.Namespace) -> int:
         print("you may not read the keys that it shares with other queues", file=sys.stderr)
     if search.omits_dead:
         print("you may not read the keys of its dead jobs", file=sys.stderr)
-    if unsearched_groups:
-        print(
-            f"this is the queue in db{search.database}, but another database may have one of the"
-            " same name: give --database",
-            file=sys.stderr,
-        )
-    is_incomplete = search.is_outrun or search.is_partial or search.omits_dead
-    return int(is_incomplete or bool(unsearched_groups))
+    return int(search.is_outrun or search.is_partial or search.omits_dead)
 
 
 def _find_jobs(nodes: Nodes, args: argparse.Namespace) -> tuple[_Search, list[Status], list[int]]:
@@ -93,7 +86,6 @@ class _Search:
     """The pages of a queue, as one sequence of jobs."""
 
     def __init__(self, nodes: Nodes, queue: Status, args: argparse.Namespace) -> None:
-        self.database: int = queue["database"]
         self.searched = 0
         self.total = 0
         self.is_complete = False

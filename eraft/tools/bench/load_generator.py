@@ -212,7 +212,6 @@ class LoadGenerator:
         self._end_s = inf
         self.is_denied = False
         """Whether the user lacks the right to a command. That ends the warm-up and the run."""
-        self._has_abandoned = False
         self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
         self._free: deque[tuple[_Client, float]] = deque()
         """The clients without a window, each with the time since when."""
@@ -261,7 +260,7 @@ class LoadGenerator:
         while True:
             await asyncio.sleep(SILENCE_CHECK_S)
             for client in self._clients:
-                self._has_abandoned |= client.abandon_if_silent()
+                client.abandon_if_silent()
 
     def _close(self) -> None:
         for client in self._clients:
@@ -273,8 +272,9 @@ class LoadGenerator:
 
     @property
     def has_unanswered(self) -> bool:
-        """Whether a node that hangs may still execute some commands."""
-        return self._has_abandoned or len(self._free) < len(self._clients)
+        """Whether some commands have no reply, so that a node may still execute them."""
+        is_waiting = len(self._free) < len(self._clients)
+        return is_waiting or any(it.has_abandoned for it in self._clients)
 
     @property
     def share_done(self) -> float:
@@ -335,9 +335,11 @@ class LoadGenerator:
 class _Client:
     """One window of commands and a connection to every node that owns some of their keys."""
 
-    __slots__ = ("_channels", "_generator", "_sent_s", "_started_s", "_waiting")
+    __slots__ = ("_channels", "_generator", "_sent_s", "_started_s", "_waiting", "has_abandoned")
 
     def __init__(self, generator: LoadGenerator) -> None:
+        self.has_abandoned = False
+        """Whether the client has given up on a reply."""
         self._generator = generator
         self._channels: dict[str, _Channel] = {}
         self._waiting = 0
@@ -414,20 +416,23 @@ class _Client:
 
     def lost(self, count: int, where: str) -> None:
         """Called when a connection has closed with `count` replies outstanding."""
-        self._generator.refresh()
-        if count:
-            self.failed(f"{where}: connection lost, outcome unknown", count)
+        self._abandon(count, f"{where}: connection lost")
 
-    def abandon_if_silent(self) -> bool:
-        """Fail the commands that have waited for SILENCE_S; return whether there were any."""
+    def abandon_if_silent(self) -> None:
+        """Fail the commands that have waited for SILENCE_S."""
         if time.perf_counter() - self._sent_s < SILENCE_S:
-            return False
+            return
         # All are closed first, because the last failure may start the next window at once.
         silent = {where: it.abandon() for where, it in self._channels.items() if it.is_waiting}
         for where, count in silent.items():
-            self._generator.refresh()
-            self.failed(f"{where}: no reply for {SILENCE_S:g} s, outcome unknown", count)
-        return bool(silent)
+            self._abandon(count, f"{where}: no reply for {SILENCE_S:g} s")
+
+    def _abandon(self, count: int, why: str) -> None:
+        """Give up on the replies to commands that a node may have got."""
+        self._generator.refresh()
+        if count:
+            self.has_abandoned = True
+            self.failed(f"{why}, outcome unknown", count)
 
     def close(self) -> None:
         for channel in self._channels.values():

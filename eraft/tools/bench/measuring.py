@@ -252,7 +252,7 @@ class Bench:
         self._keys = RunKeys(load.keys)
         self._is_interrupted = False
         self._has_unanswered = False
-        """Whether a node that hangs may still execute some commands of the run."""
+        """Whether some commands of the run have no reply, so that a node may still execute them."""
         ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES

@@ -36,6 +36,26 @@ def test_after_a_restart_of_all_nodes_no_incomplete_list_passes_for_whole(
     assert (usage(site)["unsearched_groups"], len(usage(site)["job_queues"])) == ([], QUEUES)
 
 
+def test_later_writes_do_not_take_the_place_of_the_matches_from_the_start() -> None:
+    """All streams are of one length and in no registry, so only their matches reveal them."""
+    site = Site()
+    world = site.world
+    site.do(*(f"XGROUP CREATE s{n} g $ MKSTREAM" for n in range(QUEUES)))
+    site.do(*(f"XADD s{n} * a 1" for n in range(QUEUES)))
+    for node_id in world.ids:
+        world.stop(node_id)
+    for node_id in world.ids:
+        site.start(node_id)
+    world.until(lambda: world.ready(1))
+    site.client = world.connect(site.node_id)
+    for sample in range(10):
+        site.do(*(f"ZADD rate:{sample}:{n} 1 a" for n in range(limits.KEYS_EXAMINED)))
+        site.tick(SAMPLE)
+        if not usage(site)["unsearched_groups"]:
+            break
+    assert (usage(site)["unsearched_groups"], len(usage(site)["job_queues"])) == ([], QUEUES)
+
+
 def test_a_group_without_a_leader_is_unsearched() -> None:
     site = Site()
     site.tick(2 * SAMPLE)

@@ -1,6 +1,7 @@
 """`eraft bench` in standalone mode: its queue, a node that is down, and the keys that it leaves."""
 
 import asyncio
+import itertools
 import os
 import signal
 import subprocess
@@ -208,6 +209,31 @@ def test_a_run_gives_up_on_a_node_that_hangs(cluster, client, monkeypatch, op: s
     (error,) = report["operations"][0]["errors"]
     assert error.endswith("no reply for 0.5 s, outcome unknown")
     assert (report["nodes_down"], report["keys_deleted"]) == ([int(leader[1:])], False)
+
+
+def test_writes_whose_connection_is_lost_leave_the_deletion_in_doubt(
+    cluster: Cluster, client: Redis, monkeypatch, capsys
+) -> None:
+    """The benchmark cannot tell a node that has died from one that will still pass them on."""
+    leader = cluster.wait_for_leader(1)
+    pid = cluster.node(leader)["pid"]
+    send = load_generator._Client.send
+    numbers = itertools.count(1)
+
+    def send_last_to_dying_node(sender, commands) -> None:
+        is_last = next(numbers) == REQUESTS
+        if is_last:
+            cluster.do("pause", leader)
+        send(sender, commands)
+        if is_last:
+            os.kill(pid, signal.SIGKILL)
+
+    monkeypatch.setattr(load_generator._Client, "send", send_last_to_dying_node)
+    report = measure(status_of(cluster), Load(ops=["set"], clients=1, requests=REQUESTS), None)
+    (error,) = report["operations"][0]["errors"]
+    assert error.endswith("connection lost, outcome unknown")
+    assert report["keys_deleted"] is False
+    assert "may be left, as a node has not answered" in capsys.readouterr().err
 
 
 def test_keys_that_cannot_be_deleted_are_named(cluster: Cluster, client: Redis, tmp_path) -> None:
