@@ -61,7 +61,8 @@ that reads, or a ratio, it writes as many keys as --keys says. It deletes its ke
 also after an error or Ctrl-C. Before that, it waits until none of its popped jobs can return
 to a queue. That takes 10 s or more if a node has failed. A leader of a release before 0.30.0
 cannot tell, so the benchmark then warns, and `keys_deleted` is null in its JSON. It also warns
-if a node hangs, because that node may still write some of the keys when it resumes.
+if a command has got no reply, because a node may still write its key later. If a node is
+silent for 60 s, the operation ends with errors.
 
 With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
 on the node that leads it. If that database has a size, the benchmark's keys count against it,

@@ -91,10 +91,8 @@ def test_each_command_warns_if_a_lost_group_may_have_a_queue_of_the_same_name(
             ("requeue", "mail"),
             ("watch", "mail"),
         ):
-            command = ["queues", *words, *directory]
-            assert main(command) == 0
-            assert "is taken as the queue in db0" in capsys.readouterr().err
-            assert (main([*command, "--database", "0"]), capsys.readouterr().err) == (0, "")
+            assert main(["queues", *words, *directory]) == 0
+            assert f"some queues of group {lost} may be missing" in capsys.readouterr().err
 
 
 def test_a_list_waits_until_all_groups_are_searched(answering, monkeypatch, capsys) -> None:
@@ -107,3 +105,14 @@ def test_a_list_waits_until_all_groups_are_searched(answering, monkeypatch, caps
     monkeypatch.setattr(Nodes, "first", property(lambda _: next(asked)))
     assert lookup.ask_usage(Nodes({1: ""}))["unsearched_groups"] == []
     assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("operation", ["show", "watch"])
+def test_an_ambiguous_name_is_refused_with_flags_that_exist(
+    cluster: Cluster, monkeypatch, capsys, operation: str
+) -> None:
+    queues = [{"name": "a", "key": "a", "library": "celery", "database": it} for it in (0, 2)]
+    monkeypatch.setattr(lookup, "ask_usage", lambda _: {"job_queues": queues})
+    assert main(["queues", operation, "a", "--dir", str(cluster.directory)]) == 2
+    error = capsys.readouterr().err
+    assert ("--database" in error, "--library" in error) == (True, operation == "show")

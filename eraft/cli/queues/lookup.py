@@ -6,15 +6,13 @@ import argparse
 import os
 import sys
 import time
-from collections.abc import Callable
 from typing import Final
 
 from eraft import limits, quoting
-from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import listed
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes, mode_of
+from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import NO_USAGE, Status
 from eraft.tools.failures import CommandFailed
 
@@ -23,13 +21,14 @@ _SEARCH_S: Final = 3 * limits.USAGE_SAMPLE_S
 _POLL_S: Final = 0.2
 
 
-def ask_usage(nodes: Nodes, is_enough: Callable[[Status], bool] = lambda _: False) -> Status:
-    """Return the usage once all queues are found, or once it `is_enough` for the caller.
+def ask_usage(nodes: Nodes) -> Status:
+    """Return the usage once all queues are found. If that takes too long, print a warning.
 
-    If that takes too long, print a warning. Only then does the result have `unsearched_groups`.
+    A command about one queue waits too, because another group may have a queue of the same name.
+    A group that stays unsearched is no error, as the other groups' queues must stay within reach.
     """
     deadline_s = time.monotonic() + _SEARCH_S
-    while (usage := _ask_once(nodes))["unsearched_groups"] and not is_enough(usage):
+    while (usage := _ask_once(nodes))["unsearched_groups"]:
         if time.monotonic() >= deadline_s:
             print(
                 f"warning: some queues of {listed('group', usage['unsearched_groups'])} may be"
@@ -37,26 +36,8 @@ def ask_usage(nodes: Nodes, is_enough: Callable[[Status], bool] = lambda _: Fals
                 " If that lasts, see `eraft status`.",
                 file=sys.stderr,
             )
-            return usage
+            break
         time.sleep(_POLL_S)
-    return usage | {"unsearched_groups": []}
-
-
-def ask_usage_of(nodes: Nodes, args: argparse.Namespace) -> Status:
-    """Return the usage for a command about one queue. It does not wait for other groups in vain.
-
-    A group that stays unsearched does not fail the command, because the queues of healthy groups
-    must stay within reach. If that group may have a queue of the same name, print a warning.
-    """
-    is_name_unique = args.database is not None or mode_of(nodes) != STANDALONE
-    usage = ask_usage(nodes, lambda it: is_name_unique and bool(matching(it, args)))
-    databases = {it["database"] for it in matching(usage, args)}
-    if usage["unsearched_groups"] and len(databases) == 1:
-        print(
-            f"warning: {quoting.shown(args.queue)} is taken as the queue in db{databases.pop()},"
-            " but another database may have one of the same name: give --database",
-            file=sys.stderr,
-        )
     return usage
 
 
@@ -89,7 +70,8 @@ def matching(usage: Status, args: argparse.Namespace) -> list[Status]:
 def ambiguous(args: argparse.Namespace, queues: list[Status]) -> ConfigError:
     """Return the error for a name that several queues have."""
     those = ", ".join(f'"{it["name"]}" of {it["library"]} in db{it["database"]}' for it in queues)
-    advice = "choose one by its name, --database or --library"
+    flags = ", --database or --library" if "library" in args else " or --database"
+    advice = f"choose one by its name{flags}"
     return ConfigError(f"{quoting.shown(args.queue)} can mean {those}: {advice}")
 
 

@@ -173,7 +173,7 @@ def _no_queues(usage: Status) -> str:
 
 def _watch(args: argparse.Namespace) -> int:
     nodes = named_nodes(args)
-    queues = lookup.matching(lookup.ask_usage_of(nodes, args), args)
+    queues = lookup.matching(lookup.ask_usage(nodes), args)
     if len({it["database"] for it in queues}) > 1:
         raise lookup.ambiguous(args, queues)
     database = args.database or (queues[0]["database"] if queues else 0)
@@ -197,5 +197,5 @@ def _watch(args: argparse.Namespace) -> int:
     else:
         print(f"{name} is watched: its jobs may wait for {duration(args.max_age)}")
     if not queues and args.max_age != "NONE":
-        print("no queue has this name yet, so it counts as the key of a list or sorted set")
+        print("no queue of this name is known, so it counts as the key of a list or sorted set")
     return 0

@@ -45,7 +45,7 @@ def run(args: argparse.Namespace) -> int:
     standalone = mode_of(nodes) == STANDALONE
     if args.database and not standalone:
         raise ConfigError("--database: in cluster mode there is only database 0")
-    described = lookup.chosen(lookup.ask_usage_of(nodes, args), args)
+    described = lookup.chosen(lookup.ask_usage(nodes), args)
     if args.library and not described:
         raise CommandFailed(lookup.not_known(args))
     # The nodes may not report a queue whose dead list is new, or is one of too many. The argument

@@ -63,7 +63,7 @@ def run(args: argparse.Namespace) -> int:
 
 def _find_jobs(nodes: Nodes, args: argparse.Namespace) -> tuple[_Search, list[Status], list[int]]:
     """Return the search, its jobs, and the groups that may have another queue of this name."""
-    usage = lookup.ask_usage_of(nodes, args)
+    usage = lookup.ask_usage(nodes)
     if (queue := lookup.chosen(usage, args)) is None:
         raise CommandFailed(f"{lookup.not_known(args)}, or name its key with `eraft queues watch`")
     search = _Search(nodes, queue, args)

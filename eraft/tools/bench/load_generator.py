@@ -36,7 +36,7 @@ RETRY_DELAY_S = 0.01
 GIVE_UP_S = 30.0
 """A refused command is sent again until this long after its window was first sent."""
 SILENCE_S = 60.0
-"""A window that is unanswered this long after it was sent ends in errors, as its node hangs."""
+"""A window that is unanswered this long after it was sent ends the run, as its node hangs."""
 SILENCE_CHECK_S = 1.0
 REFRESH_EVERY_S = 1.0
 DRAIN_S = 10.0
@@ -210,8 +210,10 @@ class LoadGenerator:
         """The planned time from one window to the next, 0 without a rate."""
         self._started_s = self._planned_s = 0.0
         self._end_s = inf
-        self.is_denied = False
-        """Whether the user lacks the right to a command. That ends the warm-up and the run."""
+        self.is_futile = False
+        """Whether a command is denied, or a node hangs. That ends the warm-up and the run."""
+        self.has_abandoned = False
+        """Whether a client has given up on a reply."""
         self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
         self._free: deque[tuple[_Client, float]] = deque()
         """The clients without a window, each with the time since when."""
@@ -258,9 +260,12 @@ class LoadGenerator:
 
     async def _abandon_silent_windows(self) -> None:
         while True:
+            # The time is taken before the sleep. So if this process is suspended, as by Ctrl-Z,
+            # it first reads the replies that have arrived meanwhile.
+            overdue_s = time.perf_counter() - SILENCE_S
             await asyncio.sleep(SILENCE_CHECK_S)
             for client in self._clients:
-                client.abandon_if_silent()
+                client.abandon_if_sent_before(overdue_s)
 
     def _close(self) -> None:
         for client in self._clients:
@@ -273,8 +278,7 @@ class LoadGenerator:
     @property
     def has_unanswered(self) -> bool:
         """Whether some commands have no reply, so that a node may still execute them."""
-        is_waiting = len(self._free) < len(self._clients)
-        return is_waiting or any(it.has_abandoned for it in self._clients)
+        return self.has_abandoned or len(self._free) < len(self._clients)
 
     @property
     def share_done(self) -> float:
@@ -294,7 +298,7 @@ class LoadGenerator:
         """Give the windows that are due to free clients, or end the run."""
         while self._free and not self._all_done.done():
             now_s = time.perf_counter()
-            if self._left == 0 or now_s >= self._end_s or self.is_denied:
+            if self._left == 0 or now_s >= self._end_s or self.is_futile:
                 if len(self._free) == len(self._clients):
                     # At a fixed rate, the last window has its whole interval like the others.
                     self.outcome.elapsed_s = max(now_s, self._planned_s) - self._started_s
@@ -335,11 +339,9 @@ class LoadGenerator:
 class _Client:
     """One window of commands and a connection to every node that owns some of their keys."""
 
-    __slots__ = ("_channels", "_generator", "_sent_s", "_started_s", "_waiting", "has_abandoned")
+    __slots__ = ("_channels", "_generator", "_sent_s", "_started_s", "_waiting")
 
     def __init__(self, generator: LoadGenerator) -> None:
-        self.has_abandoned = False
-        """Whether the client has given up on a reply."""
         self._generator = generator
         self._channels: dict[str, _Channel] = {}
         self._waiting = 0
@@ -394,7 +396,7 @@ class _Client:
             self.retry([command], f"{code.decode()} for {GIVE_UP_S:g} s")
         else:
             if code == b"NOPERM":
-                self._generator.is_denied = True
+                self._generator.is_futile = True
             self.failed(line.decode(errors="replace"), 1)
 
     def retry(self, commands: list[Command], why: str, delay_s: float = RETRY_DELAY_S) -> None:
@@ -416,23 +418,23 @@ class _Client:
 
     def lost(self, count: int, where: str) -> None:
         """Called when a connection has closed with `count` replies outstanding."""
-        self._abandon(count, f"{where}: connection lost")
+        self._generator.refresh()
+        if count:
+            self._abandon(count, f"{where}: connection lost")
 
-    def abandon_if_silent(self) -> None:
-        """Fail the commands that have waited for SILENCE_S."""
-        if time.perf_counter() - self._sent_s < SILENCE_S:
+    def abandon_if_sent_before(self, overdue_s: float) -> None:
+        """Fail the unanswered commands of an overdue window, and end the run if there are any."""
+        if self._sent_s >= overdue_s:
             return
-        # All are closed first, because the last failure may start the next window at once.
-        silent = {where: it.abandon() for where, it in self._channels.items() if it.is_waiting}
-        for where, count in silent.items():
-            self._abandon(count, f"{where}: no reply for {SILENCE_S:g} s")
+        for where, channel in self._channels.items():
+            if channel.is_waiting:
+                self._generator.is_futile = True
+                self._abandon(channel.abandon(), f"{where}: no reply for {SILENCE_S:g} s")
 
     def _abandon(self, count: int, why: str) -> None:
         """Give up on the replies to commands that a node may have got."""
-        self._generator.refresh()
-        if count:
-            self.has_abandoned = True
-            self.failed(f"{why}, outcome unknown", count)
+        self._generator.has_abandoned = True
+        self.failed(f"{why}, outcome unknown", count)
 
     def close(self) -> None:
         for channel in self._channels.values():
@@ -455,9 +457,9 @@ class _Worker(_Client):
         self._waiting += len(window)
         self._producer.start(list(islice(self._pushes, len(window))), started_s)
 
-    def abandon_if_silent(self) -> bool:
-        has_lost_pushes = self._producer.abandon_if_silent()
-        return super().abandon_if_silent() or has_lost_pushes
+    def abandon_if_sent_before(self, overdue_s: float) -> None:
+        super().abandon_if_sent_before(overdue_s)
+        self._producer.abandon_if_sent_before(overdue_s)
 
     def close(self) -> None:
         super().close()

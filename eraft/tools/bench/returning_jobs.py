@@ -27,6 +27,10 @@ _PATIENCE_S: Final = 120.0
 """The wait gives up if there are still tickets after so long."""
 
 
+class _EarlierNode(CommandFailed):
+    """No leader has answered, but a node of an earlier release may lead."""
+
+
 def wait_for_all(nodes: Nodes, keys: Iterable[str]) -> None:
     """Return once no job can return to these keys of database 0.
 
@@ -36,13 +40,21 @@ def wait_for_all(nodes: Nodes, keys: Iterable[str]) -> None:
     """
     deadline_s = time.monotonic() + _PATIENCE_S
     for key in keys:
-        while through_elections(partial(_count_tickets, nodes, key), timeout_s=_LEADER_S):
+        while _count_tickets(nodes, key):
             if time.monotonic() > deadline_s:
                 raise CommandFailed(f"popped jobs can still return after {_PATIENCE_S:g} s")
             time.sleep(_POLL_S)
 
 
 def _count_tickets(nodes: Nodes, key: str) -> int:
+    """Wait for a leader that can tell. One may yet be elected, unless all nodes are older."""
+    try:
+        return through_elections(partial(_ask_leader, nodes, key), timeout_s=_LEADER_S)
+    except _EarlierNode as error:
+        raise admin.Unsupported(admin.EARLIER) from error
+
+
+def _ask_leader(nodes: Nodes, key: str) -> int:
     """Ask the nodes in turn, because only the present leader of the key answers."""
     errors = []
     for _ in range(len(nodes.addresses)):
@@ -52,6 +64,8 @@ def _count_tickets(nodes: Nodes, key: str) -> int:
         except EraftError as error:
             errors.append(error)
             nodes.rotate()
-    if any(map(admin.is_unknown_command, errors)):
+    if all(map(admin.is_unknown_command, errors)):
         raise admin.Unsupported(admin.EARLIER)
+    if any(map(admin.is_unknown_command, errors)):
+        raise _EarlierNode(admin.EARLIER)
     raise CommandFailed(f"no leader answers: {'; '.join(dict.fromkeys(map(str, errors)))}")

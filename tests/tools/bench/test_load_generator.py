@@ -2,11 +2,15 @@
 
 import asyncio
 import ssl
+import time
 from math import inf
 from random import Random
+from types import SimpleNamespace
 
 import uvloop
 
+from eraft.tools.bench import load_generator
+from eraft.tools.bench.jobs import JOBS, JobEncoder
 from eraft.tools.bench.load_generator import LoadGenerator, Outcome, Topology
 from eraft.tools.bench.operations import Encoder, Operation, named
 from eraft.tools.certificates import ca
@@ -104,3 +108,50 @@ def test_the_load_speaks_tls(login, tmp_path):
     context.load_cert_chain(tmp_path / "m1.crt", tmp_path / "m1.key")
     login.context = credentials.context(str(tmp_path / "ca.crt"), "", "")
     assert Server(context=context).load(named("set"), 3).finished == 3
+
+
+def one_job(answer) -> LoadGenerator:
+    """Push and pop one job. The server passes each request and its writer to `answer`."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        answer(await reader.read(4096), writer)
+
+    async def run() -> LoadGenerator:
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            topology = Topology([f"127.0.0.1:{server.sockets[0].getsockname()[1]}"])
+            topology.learn = lambda: None
+            encoder = JobEncoder(JOBS["list"], 1, Random(0))
+            generator = LoadGenerator(topology, encoder, [0], 1, 1, 1, None, inf, encoder.pushes())
+            await generator.run()
+            return generator
+
+    return uvloop.run(run())
+
+
+def test_a_lost_push_counts_as_unanswered():
+    def answer_only_pop(request: bytes, writer: asyncio.StreamWriter) -> None:
+        if b"BRPOP" in request:
+            writer.write(b"+OK\r\n")
+        writer.close()
+
+    assert one_job(answer_only_pop).has_unanswered
+
+
+def test_a_suspended_benchmark_reads_its_replies_before_it_gives_up(monkeypatch):
+    writers = asyncio.Queue()
+    sleep = asyncio.sleep
+
+    def resumed_s() -> float:
+        return time.perf_counter() + 2 * load_generator.SILENCE_S
+
+    async def sleep_suspended(_: float) -> None:
+        """Wake up much later, with the replies in the sockets."""
+        monkeypatch.setattr(asyncio, "sleep", sleep)
+        for writer in [await writers.get(), await writers.get()]:
+            writer.write(b"+OK\r\n")
+            writer.close()
+        monkeypatch.setattr(load_generator, "time", SimpleNamespace(perf_counter=resumed_s))
+
+    monkeypatch.setattr(asyncio, "sleep", sleep_suspended)
+    generator = one_job(lambda _, writer: writers.put_nowait(writer))
+    assert (generator.outcome.finished, generator.has_unanswered) == (1, False)

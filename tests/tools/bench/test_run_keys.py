@@ -159,11 +159,16 @@ def test_jobs_that_do_not_return_in_time_are_named(cluster, client, monkeypatch,
 def test_only_a_leader_of_an_earlier_release_leaves_the_deletion_in_doubt(
     cluster: Cluster, client: Redis, monkeypatch, is_leader_earlier: bool
 ) -> None:
-    """Such a node gets a command that it lacks in place of TICKETS."""
+    """Such a node gets a command that it lacks in place of TICKETS. At first, no node leads."""
     leader = cluster.node(cluster.wait_for_leader(1))["admin"]
     ask = admin.ask
+    refusals = [admin.Refused("this node does not lead the group of that key")]
+    if is_leader_earlier:
+        monkeypatch.setattr(returning_jobs, "_LEADER_S", 0.5)
 
     def ask_earlier(where: str, name: str, *rest, **options):
+        if (name, where) == ("TICKETS", leader) and refusals:
+            raise refusals.pop()
         is_lacked = name == "TICKETS" and (where == leader) == is_leader_earlier
         return ask(where, "LATER" if is_lacked else name, *rest, **options)
 
@@ -205,9 +210,10 @@ def test_a_run_gives_up_on_a_node_that_hangs(cluster, client, monkeypatch, op: s
         await run(generator)
 
     monkeypatch.setattr(LoadGenerator, "run", pause_and_run)
-    report = measure(status_of(cluster), Load(ops=[op], clients=CLIENTS, requests=CLIENTS), None)
-    (error,) = report["operations"][0]["errors"]
+    report = measure(status_of(cluster), Load(ops=[op], clients=CLIENTS, requests=REQUESTS), None)
+    ((error, count),) = report["operations"][0]["errors"].items()
     assert error.endswith("no reply for 0.5 s, outcome unknown")
+    assert (report["operations"][0]["operations"], count <= 2 * CLIENTS) == (0, True)
     assert (report["nodes_down"], report["keys_deleted"]) == ([int(leader[1:])], False)
 
 
