@@ -113,7 +113,8 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
     shows(browser, "Found 1 in 60 jobs", payload)
     assert (browser.ask("document.images.length"), fits(browser)) == (0, True)
     with cluster.client() as client:
-        client.delete(name)
+        # After a minute, a queue without a worker would take the headline.
+        client.delete(name, "events")
     browser.open(f"http://{cluster.node('n1')['http']}/")
     shows(browser, "as node 1 sees it")
 
