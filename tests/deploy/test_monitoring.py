@@ -38,9 +38,10 @@ pytestmark = [
 
 
 def promtool(*words: object) -> str:
-    done = subprocess.run(
-        ["promtool", *map(str, words)], capture_output=True, text=True, timeout=WAIT_S, check=False
-    )
+    # The tests of the rules simulate more than a day, and compute for long even on an idle machine.
+    timeout_s = 5 * WAIT_S
+    command = ["promtool", *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout_s, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
