@@ -36,6 +36,15 @@ class Site:
             return Redis.from_url(self.cluster.url(name, self.database))
         return self.cluster.client(name, decode_responses=False)
 
+    def address_of(self, key: str) -> tuple[str, int]:
+        """Return the host and the port of a node that serves a key now."""
+        if self.standalone:
+            host, port = self.cluster.node("n1")["client"].split(":")
+            return host, int(port)
+        self.client.exists(key)  # the client learns of a new leader from the redirection
+        leader = self.client.get_node_from_key(key)
+        return leader.host, leader.port
+
     def set_aside(self, queue: bytes, *jobs: bytes) -> None:
         pipeline = self.client.pipeline(transaction=False)
         for job in jobs:
@@ -96,16 +105,20 @@ def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> N
 def test_a_job_that_eraft_has_set_aside_returns_with_its_score(site: Site) -> None:
     job = bytes(12_000_000)
     site.client.zadd("sorted", {job: 0.1})
-    if site.standalone:
-        host, port = site.cluster.node("n1")["client"].split(":")
-    else:
-        leader = site.client.get_node_from_key("sorted")
-        host, port = leader.host, leader.port
     dead_key = dead_lists.dead_key(b"sorted", standalone=site.standalone)
-    for _ in range(11):  # the default of `max-returns` is 10
-        with socket.create_connection((host, int(port)), WAIT_S) as worker:
+
+    def read_part_of_job() -> bool:
+        """Return False after a redirection, because the leader can change on a busy machine."""
+        with (
+            socket.create_connection(site.address_of("sorted"), WAIT_S) as worker,
+            worker.makefile("rb") as replies,
+        ):
             worker.sendall(encode("SELECT", site.database) + encode("BZPOPMIN", "sorted", 0))
-            assert len(worker.makefile("rb").read(100_000)) == 100_000
+            assert replies.readline() == b"+OK\r\n"
+            return replies.readline() == b"*3\r\n" and len(replies.read(100_000)) == 100_000
+
+    for _ in range(11):  # the default of `max-returns` is 10
+        wait_until(read_part_of_job, "a worker gets the job")
         wait_until(
             lambda: site.client.exists("sorted") or site.client.exists(dead_key), "it is back"
         )
