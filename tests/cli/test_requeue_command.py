@@ -115,7 +115,12 @@ def test_a_job_that_eraft_has_set_aside_returns_with_its_score(site: Site) -> No
         ):
             worker.sendall(encode("SELECT", site.database) + encode("BZPOPMIN", "sorted", 0))
             assert replies.readline() == b"+OK\r\n"
-            return replies.readline() == b"*3\r\n" and len(replies.read(100_000)) == 100_000
+            head = replies.readline()
+            if head.startswith((b"-MOVED", b"-CLUSTERDOWN", b"-TRYAGAIN")):
+                return False
+            assert head == b"*3\r\n"
+            assert len(replies.read(100_000)) == 100_000
+            return True
 
     for _ in range(11):  # the default of `max-returns` is 10
         wait_until(read_part_of_job, "a worker gets the job")
