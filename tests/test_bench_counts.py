@@ -199,7 +199,7 @@ def test_a_comparison_names_its_tree_and_cleans_up_after_a_signal():
     assert not all(it.exists() for it in made)  # other tests may be counting too
 
 
-@pytest.mark.system
+@pytest.mark.downloads  # The first replay of BullMQ installs the library, for its scripts.
 @needs_valgrind
 @needs_build
 def test_every_load_runs_on_three_nodes_and_meets_no_work_of_earlier_ones():
