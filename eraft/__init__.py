@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 __all__ = ["IMPL", "__version__"]
 
-__version__ = "0.30.0"
+__version__ = "0.31.0"
 
 
 def __getattr__(name: str) -> Any:

@@ -17,7 +17,7 @@ BUCKETS = 16384
 METASERVER_GID = 0
 
 
-PROTOCOL = 7
+PROTOCOL = 8
 """The newest version of formats and protocols that this program knows. A cluster uses what is new
 in it only once all nodes know it and an operator has said `eraft upgrade finish`."""
 

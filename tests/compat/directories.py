@@ -63,6 +63,14 @@ class StoredCluster:
         self.world = World(len(nodes), members=3, conditions=conditions, disks=disks)
         self.world.standalone = home.name.startswith(databases.STANDALONE)
         self.world.checks.moves.begin()
+        self._declare_commits()
+
+    def _declare_commits(self) -> None:
+        """Tell the checks what the release has committed, as they have not seen it happen."""
+        for node in self.world.nodes.values():
+            for gid, replica in node.replicas.items():
+                history = self.world.checks.group(gid)
+                history.commit = max(history.commit, replica.raft.commit)
 
     def settle(self) -> None:
         """Wait until all groups serve, and have compared their replicas."""

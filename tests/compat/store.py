@@ -75,6 +75,13 @@ STANDALONE_SETTINGS = {
     "sentinel-names": "jobs",
     "sentinel-login": "no",
 }
+SIZE_SETTINGS = {
+    "database-sizes": f"2={64 * 1024 * 1024}:allkeys 4={1024 * 1024 * 1024}:noeviction",
+    "max-returns": "3",
+}
+TIES = "zset:ties"
+TIED_MEMBERS = [f"{'x' * 600}{number}" for number in range(9)]
+"""The members of TIES, which all have the same score."""
 READS = {
     "string": "GET #",
     "hash": "HGETALL #",
@@ -167,6 +174,7 @@ def write_collections(redis: Client) -> None:
         "SETRANGE string:paged 20000 piece",
         "PFADD string:sketch a b c",
         "GEOADD zset:places 13.4 52.5 berlin",
+        f"ZADD {TIES} 0 {' 0 '.join(TIED_MEMBERS)}",
     ):
         execute(redis, *line.encode().split())
 
@@ -219,7 +227,7 @@ def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
     redis.config_set("notify-keyspace-events", NOTIFICATIONS)
     redis.config_set("watched-queues", WATCHED_QUEUES)
     if mode == databases.STANDALONE:
-        for name, value in STANDALONE_SETTINGS.items():
+        for name, value in (STANDALONE_SETTINGS | SIZE_SETTINGS).items():
             redis.config_set(name, value)
         client(home, mode, CACHE_DATABASE).set("cached", "page")
     write(redis, "early")

@@ -17,6 +17,7 @@ from .store import (
     POPPED,
     READS,
     SCHEDULED,
+    SIZE_SETTINGS,
     STANDALONE_SETTINGS,
     WATCHED_QUEUES,
 )
@@ -24,7 +25,8 @@ from .store import (
 pytestmark = pytest.mark.slow
 
 
-WITH_CACHES = ["b3035a2c standalone-killed", "b3035a2c standalone-stopped"]
+WITH_SIZES = ["8b3574ae standalone-killed", "8b3574ae standalone-stopped"]
+WITH_CACHES = ["b3035a2c standalone-killed", "b3035a2c standalone-stopped", *WITH_SIZES]
 WITH_SCRIPT_TICKETS = [
     "83fff8b4 killed",
     "83fff8b4 stopped",
@@ -32,6 +34,8 @@ WITH_SCRIPT_TICKETS = [
     "83fff8b4 standalone-stopped",
     "b3035a2c killed",
     "b3035a2c stopped",
+    "8b3574ae killed",
+    "8b3574ae stopped",
     *WITH_CACHES,
 ]
 WITH_TICKETS = [
@@ -151,6 +155,14 @@ def test_caches_zones_and_sentinels_keep_their_settings(cluster: StoredCluster) 
     cluster.settle()
     key = databases.TAGS[0].decode() + SCHEDULED
     for name, value in STANDALONE_SETTINGS.items():
+        assert cluster.on_key(f"CONFIG GET {name}", key) == [name, value]
+
+
+@pytest.mark.parametrize("cluster", WITH_SIZES, indirect=True)
+def test_sizes_and_the_limit_on_returns_keep_their_settings(cluster: StoredCluster) -> None:
+    cluster.settle()
+    key = databases.TAGS[0].decode() + SCHEDULED
+    for name, value in SIZE_SETTINGS.items():
         assert cluster.on_key(f"CONFIG GET {name}", key) == [name, value]
 
 

@@ -41,11 +41,14 @@ RELEASES = (
     Release("a67341e8", "0.12.0", "blocking"),
     Release("83fff8b4", "0.18.0", "blocking"),
     Release("b3035a2c", "0.24.0", "blocking"),
+    Release("8b3574ae", "0.30.0", "blocking"),
 )
 WITH_ARCHIVER = RELEASES[2:]
+WITH_LENIENT_ARCHIVER = RELEASES[2:4]
+"""Their archivers go on in a newer cluster. Later ones exit."""
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 SETTINGS = {"cache-databases": "1=64mb", "max-returns": "3", "lease-reads": "yes"}
-"""Each of the releases with an archiver lacks some of these."""
+"""The first two releases with an archiver each lack some of these."""
 STANDALONE = ("--mode", "standalone", "--groups", 2, "--segment-size-bytes", SEGMENT_SIZE_BYTES)
 READS = {
     b"string": ("GET",),
@@ -239,7 +242,7 @@ def test_the_manual_upgrades_the_archiver_so_that_a_restore_has_everything(
 
 
 @pytest.mark.downloads
-@pytest.mark.parametrize("previous", WITH_ARCHIVER, ids=lambda it: it.commit, indirect=True)
+@pytest.mark.parametrize("previous", WITH_LENIENT_ARCHIVER, ids=lambda it: it.commit, indirect=True)
 def test_a_released_archiver_of_a_newer_cluster_is_named_by_the_status_and_by_an_extract(
     previous: Release, prefix: Path, local: Local, tmp_path: Path
 ) -> None:

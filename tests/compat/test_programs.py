@@ -17,10 +17,15 @@ pytestmark = pytest.mark.slow
 
 
 COMMITS = [path.name.partition("-")[0] for path in sorted(RELEASES.glob("*-examples"))]
+DIALOGUES = {
+    "counter.py": (b"add hits 0", b"value 0"),
+    "locks.py": (b'{"do":"release","lock":"door","owner":"ann"}', b'{"held": null}'),
+}
+"""By program: a request, and its answer."""
 
 
 def program(commit, name):
-    return str(RELEASES / f"{commit}-examples" / name)
+    return RELEASES / f"{commit}-examples" / name
 
 
 @pytest.mark.parametrize("commit", COMMITS)
@@ -31,16 +36,13 @@ def test_a_program_with_its_own_transport_runs(commit):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("commit", COMMITS)
 @pytest.mark.parametrize(
-    ("name", "line", "answer"),
-    [
-        ("counter.py", b"add hits 0", b"value 0"),
-        ("locks.py", b'{"do":"release","lock":"door","owner":"ann"}', b'{"held": null}'),
-    ],
+    ("commit", "name"),
+    [(commit, name) for commit in COMMITS for name in DIALOGUES if program(commit, name).exists()],
 )
-def test_a_program_on_the_ready_host_serves_until_a_signal(tmp_path, commit, name, line, answer):
-    cluster = Example(tmp_path, program(commit, name))
+def test_a_program_on_the_ready_host_serves_until_a_signal(tmp_path, commit, name):
+    line, answer = DIALOGUES[name]
+    cluster = Example(tmp_path, str(program(commit, name)))
     try:
         cluster.start()
         wait_until(

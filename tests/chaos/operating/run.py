@@ -25,7 +25,7 @@ from tests.chaos.operating.site import Site
 from tests.cli.local import wait_until
 
 HELP = "an operator's commands at random, while jobs flow and an archiver runs"
-LAST_RELEASE = "b3035a2c"
+LAST_RELEASE = "8b3574ae"
 ROOT = Path(__file__).parents[3]
 
 

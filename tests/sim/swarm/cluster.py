@@ -9,7 +9,7 @@ from io import BytesIO
 from itertools import count
 from unittest.mock import patch
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.handlers import READS
@@ -187,7 +187,7 @@ def _open(setup: Setup) -> simulated.World:
         conditions.retention_bytes = conditions.tail_bytes = 1024
         conditions.segment_bytes = 64 * 1024
     groups = 1 + (setup.nodes > REPLICAS)
-    protocol = PROTOCOL - 1 if setup.is_outdated else PROTOCOL
+    protocol = features.COUNTED_RETURNS - 1 if setup.is_outdated else PROTOCOL
     world = reopened(groups, setup.nodes, setup.seed, conditions, REPLICAS, 0, setup.mode, protocol)
     assert world.table.protocol == protocol
     world.tick(3)

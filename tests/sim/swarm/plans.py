@@ -46,7 +46,7 @@ class Plan:
 
 
 def draw_plan(rng: PortableRandom, is_outdated: bool) -> Plan:
-    """Draw a plan. A cluster that `is_outdated` still uses the protocol before the newest."""
+    """Draw a plan. A cluster that `is_outdated` does not count returns yet."""
     setup = _draw_setup(rng, is_outdated)
     # As in Redis, SORT takes no patterns in cluster mode.
     usable = [it for it in TYPES if it is not REFERENCES or setup.mode == "standalone"]
