@@ -66,3 +66,6 @@ ZONE_CHOICES: Final = 7  # `leader-zones` can have several choices
 DATABASE_SIZES: Final = 7  # the setting `database-sizes`; nodes announce the used bytes
 READ_WITNESSES: Final = 7  # a front sends the term of its replica with its reads
 VALUE_TRANSACTIONS: Final = 7  # `_EXEC_VALUE` is logged: a transaction that returns one value
+
+ORDERED_TIES: Final = 8  # long members of sorted sets are in the order of all their bytes
+REFUSAL_CODES: Final = 8  # tokens keep the codes REFUSED and BUG; OBJECT IDLETIME is refused

@@ -24,4 +24,17 @@ def in_the_order_of_hashes() -> list[Entry]:
     return group.entries
 
 
-PARTS = (in_the_order_of_hashes,)
+def in_the_order_of_bytes() -> list[Entry]:
+    """The same, and members of the older order, and so many in one gap that labels run out."""
+    group = Recorded("long members by bytes")
+    group.configure(protocol=features.COUNTED_RETURNS)
+    group.clients("ZADD old 0 #1 0 #2 0 #3".replace("#", "x" * 600))
+    group.configure(protocol=features.ORDERED_TIES)
+    _lines(group)
+    group.clients("ZREMRANGEBYLEX old - [#2 | ZADD old 0 #4".replace("#", "x" * 600))
+    members = (b"%b2%03d" % (b"x" * 600, number) for number in range(210))
+    group.entry([b"ZADD", b"old", *(arg for it in members for arg in (b"0", it))])
+    return group.entries
+
+
+PARTS = (in_the_order_of_hashes, in_the_order_of_bytes)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import entry_log, reply_codec, resp
 from eraft.errors import InvariantViolation
 from eraft.raft.kinds import COMMANDS
@@ -263,3 +263,13 @@ def test_a_group_without_readers_is_no_longer_checked_while_another_one_waits(fr
     front.send(leave=[1])
     lines = front.state_machine.tickets.index.ending.values()
     assert [[it.serial for it in line] for line in lines] == [[2]]
+
+
+def test_a_member_returns_even_if_ordering_its_ties_exceeds_the_memory_budget():
+    front = Front(protocol=features.ORDERED_TIES - 1)
+    for number in range(20):
+        front.run(f"ZADD $k 1 {'x' * 100_000}{number}")
+    front.configure(limits.MIB)
+    front.send("BZPOPMIN $k 0")
+    front.send(back=[1])
+    assert front.run("ZCARD $k") == [20]

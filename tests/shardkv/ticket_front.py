@@ -7,6 +7,7 @@ from eraft.shardkv import batches
 from eraft.shardkv.tickets import calls, messages, takes
 from eraft.shardkv.tickets.messages import Head
 from eraft.shardkv.tickets.records import State
+from eraft.types import PROTOCOL
 from tests.shardkv.group import Group
 
 TAG = databases.TAGS[0]
@@ -21,9 +22,9 @@ def words(text):
 class Front(Group):
     """A group, and a node that sends it messages."""
 
-    def __init__(self):
+    def __init__(self, protocol=PROTOCOL):
         super().__init__()
-        self.configure()
+        self.configure(protocol=protocol)
         self.head, self.serial = Head(BUCKET, 7, 1, 0, 0), 0
 
     def message(self, *commands, done=(), back=(), leave=()):

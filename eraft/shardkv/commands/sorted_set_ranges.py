@@ -16,7 +16,7 @@ from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 from eraft.shardkv.types import doubles
 from eraft.shardkv.types.collection import paced
 from eraft.shardkv.types.keyspace import Data, Reply, View
-from eraft.shardkv.types.sorted_sets import ORDERED_BYTES, SortedSet
+from eraft.shardkv.types.sorted_sets import SortedSet
 
 Bound: TypeAlias = Callable[[SortedSet], int]
 """Returns the number of members below one end of a range."""
@@ -31,10 +31,6 @@ _LIMIT_BY_RANK: Final = error(
     b"syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
 )
 _SCORES_BY_BYTES: Final = error(b"syntax error, WITHSCORES not supported in combination with BYLEX")
-_LONG_MEMBERS: Final = (
-    f"eraft orders members with the same score by their first {ORDERED_BYTES} bytes only."
-    " If those bytes are equal too, the members may not be in lexical order."
-)
 
 
 # Ranges
@@ -131,8 +127,16 @@ class _Query:
             count = count - self.offset if self.offset >= 0 else 0
             count = min(count, self.max_count) if self.max_count >= 0 else count
         if self.reverse:
-            return found.members(len(found) - 1 - skipped, count, backwards=True)
-        return found.members(skipped, count)
+            members = found.members(len(found) - 1 - skipped, count, backwards=True)
+        else:
+            members = found.members(skipped, count)
+        return _checked_for_order(found, members) if by is _by_bytes else members
+
+
+def _checked_for_order(found: SortedSet, members: Iterator[Scored]) -> Iterator[Scored]:
+    for member, score in members:
+        found.check_order(member, score)
+        yield member, score
 
 
 # Reads
@@ -152,7 +156,6 @@ _LIMIT = "[LIMIT offset:int count:int]"
     f"ZRANGE key start stop [BYSCORE|BYLEX] [REV] {_LIMIT} [WITHSCORES]",
     "1.2.0",
     "Returns a range of members",
-    differs=_LONG_MEMBERS,
     **_RANGE,
 )
 def zrange(view: View, key: bytes, args: list[bytes]) -> Reply:

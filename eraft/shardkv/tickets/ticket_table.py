@@ -459,7 +459,12 @@ class TicketTable:
     def _return(self, ticket: Ticket, found: Return, cause: Cause | None) -> Steps:
         count = None if cause is None else partial(self._count, ticket, cause)
         run = self._run_in_turns
+        budget = self._data.budget
+        was_waived = budget.is_waived
+        # A member may need new labels for many ties, and a refusal would lose it.
+        budget.is_waived = was_waived or self._rows.protocol >= features.ORDERED_TIES
         is_undone = yield from put_back(self._data, found, ticket.expiry_ms, run, count)
+        budget.is_waived = was_waived
         if is_undone:
             self.returned += len(found.elements)
         return is_undone

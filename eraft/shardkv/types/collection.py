@@ -107,8 +107,7 @@ class Collection:
         """Set the value of a name; return whether the name is new."""
         if len(name) <= limits.ITEM_NAME_BYTES:
             return self._tree.put(name, value)
-        size = len(name).to_bytes(_SIZE_BYTES, "big")
-        return self._tree.put(self._stored(name), b"".join((size, name, value)))
+        return self._tree.put(self._stored(name), value_of_long(name, value))
 
     def _remove(self, name: bytes) -> bool:
         """Remove a name; return whether it was there."""
@@ -150,9 +149,7 @@ class Collection:
         if len(name) <= limits.ITEM_NAME_BYTES:
             return item
         # If the item was read without its value, fetch that now: the whole name is in it.
-        whole = value or self._tree.get(name) or b""
-        end = _SIZE_BYTES + int.from_bytes(whole[:_SIZE_BYTES], "big")
-        return whole[_SIZE_BYTES:end], whole[end:]
+        return split_long(value or self._tree.get(name) or b"")
 
 
 class Hashed(Collection):
@@ -236,6 +233,17 @@ class Hashed(Collection):
         ):
             return bound_bytes
         return len(name) + len(self._get(name) or b"")
+
+
+def value_of_long(name: bytes, value: bytes) -> bytes:
+    """Return what the tree stores as the value of a long name."""
+    return b"".join((len(name).to_bytes(_SIZE_BYTES, "big"), name, value))
+
+
+def split_long(stored: bytes) -> tuple[bytes, bytes]:
+    """Return the arguments of `value_of_long`."""
+    end = _SIZE_BYTES + int.from_bytes(stored[:_SIZE_BYTES], "big")
+    return stored[_SIZE_BYTES:end], stored[end:]
 
 
 def open_any(view: View, row_key: bytes, *kinds: type[Collection]) -> Any:

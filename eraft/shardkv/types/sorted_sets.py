@@ -7,7 +7,8 @@ A score is a big-endian double, changed so that its bytes sort as the numbers do
 gets its sign bit set, and a negative one gets all bits inverted. -0 is stored as 0.
 
 A *section* is the items whose names begin with the same letter. All of `m` comes before `s`, so the
-member of rank r has its item of `s` at rank `len(self) + r` of the tree.
+member of rank r has its item of `s` at rank `len(self) + r` of the tree. `ties.py` keeps long
+members in their order.
 """
 
 import struct
@@ -17,9 +18,11 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import primitives
+from eraft.shardkv.errors import CommandError, limit_error
 from eraft.shardkv.types.collection import Hashed, gather, name_of_item
+from eraft.shardkv.types.ties import Ties
 from eraft.shardkv.types.value_types import HASHED_BYTES, SORTED_SET
 
 _BITS = struct.Struct(">Q")
@@ -28,17 +31,17 @@ _BY_SCORE = b"s"
 _BATCH = 256
 """`remove_ranks` reads this many members at a time, if all members are short."""
 _MEMBER_AT = len(_BY_SCORE) + _BITS.size
-ORDERED_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
-"""Among members with the same score, only this many first bytes decide the order. If those are
-equal too, the SHA-256 in the shortened name of a long member decides: see `collection.py`."""
+_SHORT_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
+"""The largest member whose name in the section `s` is stored whole."""
+_UNORDERED: Final = limit_error(
+    b"an earlier release has stored long members of this range out of order:"
+    b" order them with ZUNIONSTORE key 1 key, and set the key's TTL again"
+)
 _by_member = partial(primitives.hashed_name, _BY_MEMBER)
 
 
 class SortedSet(Hashed):
-    """Members in the order of their scores, and then of their first ORDERED_BYTES bytes.
-
-    No score is NaN.
-    """
+    """Members in the order of their scores, and then of their bytes. No score is NaN."""
 
     __slots__ = ()
 
@@ -62,10 +65,26 @@ class SortedSet(Hashed):
         if score == old:
             return
         if old is not None:
-            self._remove(_BY_SCORE + primitives.encode_score(old) + member)
+            name = _BY_SCORE + primitives.encode_score(old) + member
+            if not self._remove(name):
+                self._ties(name).remove()
         stored = primitives.encode_score(score)
         self._put(self._name(member), stored)
-        self._put(_BY_SCORE + stored + member, b"")
+        name = _BY_SCORE + stored + member
+        if len(member) > _SHORT_BYTES and (ties := self._ties(name)) and self._orders(ties):
+            ties.add()
+        else:
+            self._put(name, b"")
+
+    def _ties(self, name: bytes) -> Ties:
+        return Ties(self.view, self._tree, name)
+
+    def _orders(self, ties: Ties) -> bool:
+        """Return whether these ties go by their whole names.
+
+        A move can bring labels to a group that has not logged features.ORDERED_TIES yet.
+        """
+        return self.view.protocol >= features.ORDERED_TIES or ties.have_labels
 
     def remove_all(self, members: list[bytes]) -> int:
         """Remove members; return how many were there."""
@@ -73,13 +92,31 @@ class SortedSet(Hashed):
         for start in range(0, len(members), limits.SORTED_AT_ONCE):
             part = members[start : start + limits.SORTED_AT_ONCE]
             items = self._remove_all([*map(_by_member, part)])
-            self._remove_all([_BY_SCORE + score + name[HASHED_BYTES:] for name, score in items])
+            names = [_BY_SCORE + score + name[HASHED_BYTES:] for name, score in items]
+            removed = self._remove_all(names)
+            # The names that were not found by their hashes have labels.
+            if len(removed) < len(names):
+                for name in sorted({*names} - {*map(name_of_item, removed)}):
+                    self._ties(name).remove()
             count += len(items)
         return count
 
     def rank_of(self, score: float, member: bytes = b"") -> int:
         """Return the number of members before where this one is, or would be."""
-        return self._rank_of(_BY_SCORE + primitives.encode_score(score) + member) - len(self)
+        name = _BY_SCORE + primitives.encode_score(score) + member
+        if len(member) > _SHORT_BYTES:
+            ties = self._ties(name)
+            if ties.are_ordered and self._orders(ties):
+                return ties.rank() - len(self)
+        return self._rank_of(name) - len(self)
+
+    def check_order(self, member: bytes, score: float) -> None:
+        """Raise CommandError if the members that begin as this one does are out of order."""
+        is_checked = len(member) > _SHORT_BYTES and self.view.protocol >= features.ORDERED_TIES
+        if is_checked:
+            name = _BY_SCORE + primitives.encode_score(score) + member
+            if not self._ties(name).are_ordered:
+                raise CommandError(_UNORDERED)
 
     def ranking(self) -> Callable[[bytes], int | None]:
         """Return the function that finds a member's rank, None for others."""
@@ -101,6 +138,7 @@ class SortedSet(Hashed):
         _, score = self.at(0)
         # If all members have one score, as usual, the tree finds the rank. Otherwise bisect.
         if self.rank_above(score) == len(self):
+            self.check_order(member, score)
             rank = self.rank_of(score, member)
             if above and self.score(member) is not None:
                 rank += 1
