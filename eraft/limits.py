@@ -440,7 +440,7 @@ BITFIELD_OPERATIONS = 1024
 TOKEN_BYTES = 128
 
 # In cluster mode, a node remembers which groups a SCAN covers for this many unused cursors. Beyond
-# that it forgets the oldest cursor, whose scan may then miss a group that has changed its leader.
+# that it forgets the oldest cursor, whose scan then covers all groups with a replica on the node.
 OPEN_SCANS = 4096
 
 # One CONFIG GET has at most this many patterns. With more, it gets an error.

@@ -191,6 +191,11 @@ def sizes(shards: Sequence[ShardStateMachine]) -> Generator[None, None, list[int
     return found
 
 
+def bucket_at(cursor: int) -> int:
+    """Return the first bucket that a SCAN with this cursor has still to read."""
+    return cursor >> _HASH_BITS
+
+
 def _position(row_key: bytes) -> int:
     return int.from_bytes(row_key[_POS], "big")
 

@@ -1,14 +1,15 @@
-"""The groups that each unfinished SCAN at this node has to cover, in cluster mode.
+"""The groups and buckets that each unfinished SCAN at this node has to cover, in cluster mode.
 
 A client scans each master in turn. If a group gets another leader in the middle of a scan, this
 node has to continue scanning it, because the client may be done with the new leader's node, or may
 never ask it. The cursor has no room for the groups, and a client may send each call over another
-connection. So the node remembers the groups by the cursor. `clients/cluster/keyspace_scans.py`
-executes the scans.
+connection. So the node remembers the groups by the cursor, and also their buckets, to notice if one
+moves away. `clients/cluster/keyspace_scans.py` executes the scans.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from eraft import limits
@@ -18,16 +19,33 @@ from eraft import limits
 SHARED_S = 60.0
 
 
-class _Scans(NamedTuple):
-    """The scans that have got the same cursor. Each continues with the groups of all of them."""
+def bucket_bits(ranges: Iterable[tuple[int, int]]) -> int:
+    """Return a number with a bit for each bucket of disjoint ranges, which include both ends."""
+    return sum((1 << (last + 1)) - (1 << first) for first, last in ranges)
 
-    gids: frozenset[int]
+
+class Coverage(NamedTuple):
+    """The keys that a scan has to return."""
+
+    gids: frozenset[int] = frozenset()
+    buckets: int = 0
+    """A bit for each bucket that the groups have served during the scan."""
+
+    def union(self, other: Coverage) -> Coverage:
+        """Return the coverage of both."""
+        return Coverage(self.gids | other.gids, self.buckets | other.buckets)
+
+
+class _Scans(NamedTuple):
+    """The scans that have got the same cursor. Each continues with the coverage of all of them."""
+
+    coverage: Coverage
     number: int
     """How many scans have this cursor."""
     answered_s: float
 
 
-_NONE = _Scans(frozenset(), 0, 0.0)
+_NONE = _Scans(Coverage(), 0, 0.0)
 
 
 class OpenScans:
@@ -37,12 +55,15 @@ class OpenScans:
         self._by_cursor: dict[int, _Scans] = {}
         """Oldest first."""
 
-    def groups(self, cursor: int) -> frozenset[int]:
-        """Return the groups that the scan with this cursor has covered so far."""
-        return self._by_cursor.get(cursor, _NONE).gids
+    def coverage(self, cursor: int) -> Coverage | None:
+        """Return what the scan with this cursor has covered so far, None if that is unknown."""
+        if not cursor:
+            return Coverage()
+        scans = self._by_cursor.get(cursor)
+        return None if scans is None else scans.coverage
 
-    def advance(self, cursor: int, next_cursor: int, gids: frozenset[int], now_s: float) -> None:
-        """Note that a call with `cursor` has covered these groups, and returned `next_cursor`."""
+    def advance(self, cursor: int, next_cursor: int, coverage: Coverage, now_s: float) -> None:
+        """Note that a call with `cursor` has had this coverage, and returned `next_cursor`."""
         by_cursor = self._by_cursor
         used = by_cursor.get(cursor, _NONE)
         if used.number > 1:
@@ -53,6 +74,8 @@ class OpenScans:
             others = by_cursor.pop(next_cursor, _NONE)
             if now_s - others.answered_s > SHARED_S:
                 others = _NONE
-            by_cursor[next_cursor] = _Scans(gids | others.gids, others.number + 1, now_s)
+            by_cursor[next_cursor] = _Scans(
+                coverage.union(others.coverage), others.number + 1, now_s
+            )
             if len(by_cursor) > limits.OPEN_SCANS:
                 del by_cursor[next(iter(by_cursor))]

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.node.routing.open_scans import SHARED_S, OpenScans
+from eraft.node.routing.open_scans import SHARED_S, Coverage, OpenScans
 from tests.node.clients.steering import begin_transfer, keys_of, transfer
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
@@ -15,6 +15,9 @@ from tests.sim.world import World
 
 CHANGED = b"-CLUSTERDOWN The masters have changed, read the slots again\r\n"
 DOWN = b"-CLUSTERDOWN The cluster is down\r\n"
+NO_MASTER = b"-CLUSTERDOWN This node is not a master, read the slots again\r\n"
+LOST = b"-REFUSED keys of this scan have left the node, scan again from cursor 0\r\n"
+READS = ["SCAN 0", "KEYS *", "DBSIZE", "RANDOMKEY"]
 KEYS_PER_GROUP = 6
 
 
@@ -39,7 +42,7 @@ def named(world: World, node_id: int, library: str = "redis-py") -> Conversation
 
 def flushes_all(world: World, client: Any) -> bool:
     client.flushall()
-    return all(world.connect(it).ask("DBSIZE") == b":0\r\n" for it in world.ids)
+    return all(world.connect(world.leader(gid)).ask("DBSIZE") == b":0\r\n" for gid in (1, 2))
 
 
 WHOLE: dict[str, Callable[[World, Any], bool]] = {
@@ -86,14 +89,31 @@ def test_a_scan_keeps_a_group_whose_leader_moves(monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["FLUSHALL", "SCAN 0", "KEYS *", "DBSIZE", "RANDOMKEY"])
-def test_only_older_connections_of_redis_py_are_refused_and_only_once(command: str) -> None:
+@pytest.mark.parametrize("command", ["FLUSHALL", *READS])
+def test_only_older_connections_are_refused_and_only_once(command: str) -> None:
     world = filled(1, 2)
     older, other = named(world, 1), named(world, 1, "ioredis")
     transfer(world, 2, 3)
-    assert older.ask(command) == CHANGED
+    assert older.ask(command) == other.ask(command) == CHANGED
     for client in (older, other, named(world, 1)):
         assert client.ask(command)[:1] in b"+*:$"
+
+
+@pytest.mark.parametrize("command", READS)
+def test_a_node_that_leads_nothing_refuses_to_report_no_keys(command: str) -> None:
+    assert filled(1, 1).connect(2).ask(command) == NO_MASTER
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["SCAN", "KEYS", "DBSIZE"])
+def test_redis_py_gets_a_whole_result_if_it_connects_only_after_the_change(
+    monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    world = filled(1, 2)
+    client = cluster_client(world, monkeypatch)
+    client.disconnect_connection_pools()
+    transfer(world, 2, 3)
+    assert WHOLE[command](world, client)
 
 
 @pytest.mark.slow
@@ -146,23 +166,70 @@ def test_a_scan_whose_replica_is_gone_ends_with_an_error() -> None:
     transfer(world, 2, 3)
     assert world.meta(1, "REPLICAS", "2", "REMOVE", "1").startswith(b"$")
     world.until(lambda: 2 not in world.nodes[1].replicas)
-    assert client.ask(f"SCAN {cursor}").startswith(b"-ERR a group of this scan has left the node")
+    assert client.ask(f"SCAN {cursor}") == LOST
 
 
-def test_scans_with_the_same_cursor_keep_the_groups_of_all() -> None:
+def move(world: World, gid: int, buckets: str) -> None:
+    assert world.meta(1, "MOVE", str(gid), buckets).startswith(b"$")
+    first = int(buckets.partition("-")[0])
+    world.until(lambda: all(it.table.owner(first) == gid for it in world.nodes.values()))
+    world.until(lambda: not any(it.table.moves for it in world.nodes.values()))
+
+
+@pytest.mark.slow
+def test_a_scan_fails_if_a_bucket_that_it_has_still_to_read_moves_to_another_node() -> None:
+    world = filled(1, 2)
+    client = world.connect(1)
+    cursor = int(client.ask("SCAN 0 COUNT 1").split()[2])
+    bucket = cursor >> 32
+    move(world, 2, f"0-{bucket - 1}")
+    cursor = int(client.ask(f"SCAN {cursor} COUNT 1").split()[2])
+    move(world, 2, str(cursor >> 32))
+    assert client.ask(f"SCAN {cursor}") == LOST
+    assert client.ask("SCAN 0") == CHANGED
+
+
+@pytest.mark.slow
+def test_a_scan_goes_on_if_a_bucket_moves_between_the_groups_of_its_node() -> None:
+    world = filled(1, 1)
+    client = world.connect(1)
+    cursor = client.ask("SCAN 0 COUNT 1").split()[2].decode()
+    move(world, 2, "0-8191")
+    assert client.ask(f"SCAN {cursor} COUNT 99").startswith(b"*2\r\n$1\r\n0\r\n*11\r\n")
+
+
+@pytest.mark.slow
+def test_a_scan_that_a_restart_has_forgotten_misses_no_group() -> None:
+    world = filled(1, 1)
+    cursor = world.connect(1).ask("SCAN 0 COUNT 1").split()[2].decode()
+    world.crash(1)
+    world.until(lambda: world.ready(1) and world.ready(2))
+    world.start(1)
+    world.tick(20)
+    client = world.connect(1)
+    client.send(f"SCAN {cursor} COUNT 99")
+    world.until(lambda: bool(client.received))
+    assert client.received.startswith(b"*2\r\n$1\r\n0\r\n*11\r\n")
+
+
+def covering(*gids: int) -> Coverage:
+    return Coverage(frozenset(gids), sum(1 << gid for gid in gids))
+
+
+def test_scans_with_the_same_cursor_keep_the_coverage_of_all() -> None:
     scans = OpenScans()
-    scans.advance(0, 7, frozenset((1, 2)), 0.0)
-    scans.advance(0, 7, frozenset((1,)), 1.0)
+    scans.advance(0, 7, covering(1, 2), 0.0)
+    scans.advance(0, 7, covering(1), 1.0)
     for _ in range(2):
-        assert scans.groups(7) == {1, 2}
-        scans.advance(7, 0, scans.groups(7), 2.0)
-    assert not scans.groups(7)
+        assert scans.coverage(7) == covering(1, 2)
+        scans.advance(7, 0, covering(1, 2), 2.0)
+    assert scans.coverage(7) is None
 
 
 def test_abandoned_scans_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "OPEN_SCANS", 2)
     scans = OpenScans()
     for cursor in (5, 6, 7):
-        scans.advance(0, cursor, frozenset((2,)), 0.0)
-    scans.advance(0, 7, frozenset((1,)), SHARED_S + 1)
-    assert [scans.groups(cursor) for cursor in (5, 6, 7)] == [set(), {2}, {1}]
+        scans.advance(0, cursor, covering(2), 0.0)
+    scans.advance(0, 7, covering(1), SHARED_S + 1)
+    assert [scans.coverage(cursor) for cursor in (5, 6, 7)] == [None, covering(2), covering(1)]

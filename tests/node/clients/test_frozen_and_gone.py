@@ -98,4 +98,4 @@ def test_keys_on_their_way_are_waited_for(world: World, client: Conversation) ->
     world.tick(3)
     assert not client.received
     world.until(lambda: bool(client.received))
-    assert client.received == b":0\r\n"
+    assert client.received.startswith(b"-TRYAGAIN ")

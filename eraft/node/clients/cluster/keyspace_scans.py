@@ -4,13 +4,14 @@ A cluster client sends such a command to each master, so a node covers only the 
 leads. `routing/masters.py` makes sure that the client asks all nodes that lead.
 
 A read first gets the read index of each of these groups. Then it goes through their keys, one slice
-in each turn. If a group gets another leader meanwhile, the node goes on reading it as a follower. A
-flush is logged once in each group.
+in each turn. If a group gets another leader meanwhile, the node goes on reading it as a follower.
+If a bucket that it has still to read moves away, the read fails: the client may be done with the
+node that gets the bucket. A flush is logged once in each group.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -23,6 +24,7 @@ from eraft.node.clients.shard_reads import ReadBase
 from eraft.node.execution.reading import Deferred
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import masters
+from eraft.node.routing.open_scans import Coverage, bucket_bits
 from eraft.node.routing.router import FROZEN, HOLD, PAUSED
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
@@ -31,12 +33,14 @@ from eraft.node.turn import Job
 from eraft.shardkv import fence, scan
 from eraft.shardkv.command_table.arguments import scan_cursor
 from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import limit_error
 from eraft.shardkv.ownership import State
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
 
 READ_ONLY = resp.ReplyError(b"READONLY You can't write against a read only replica.")
-SCAN_LOST = resp.ReplyError(b"ERR a group of this scan has left the node, scan again from cursor 0")
+NO_MASTER = resp.ReplyError(b"CLUSTERDOWN This node is not a master, read the slots again")
+SCAN_LOST = limit_error(b"keys of this scan have left the node, scan again from cursor 0")
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -45,7 +49,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     now_s = connection.turn.now_s
     write = "write" in spec.flags
     cursor = _cursor_of(args)
-    shards = _covered(service, cursor)
+    coverage = _coverage(service, cursor)
     # The client sends this command to each master on its list, and misses a group if that list is
     # outdated. So the command waits out elections, and the client is told of any change of masters.
     asks_all_masters = not cursor and (write or spec.name in scan.OF_BUCKET)
@@ -53,22 +57,24 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         connection.hold_for_route(spec, args, since_s, PAUSED)
     elif connection.reads:
         connection.hold(spec, args)
-    elif shards is None:
+    elif not coverage.gids <= service.router.groups.keys():
         connection.reply(SCAN_LOST)
     elif asks_all_masters and not service.masters.are_settled(now_s):
         connection.hold_for_route(spec, args, since_s, HOLD)
     elif asks_all_masters and service.masters.take_change(connection.session):
         connection.reply(masters.CHANGED)
-    # Once the wait is too long, a read goes on without the frozen keys, but a flush is refused.
-    elif _frozen(shards) and (write or not connection.is_late(since_s)):
+    elif _frozen(_shards_of(service, coverage.gids)):
         connection.hold_for_route(spec, args, since_s, FROZEN)
     elif write:
         _flush(
             service, connection.open_reply(now_s), flushes.logged(connection, args[0], spec.name)
         )
+    # A client that asks this node takes it for a master, so its list of masters is outdated.
+    elif spec.name in scan.OF_BUCKET and not coverage.buckets:
+        connection.reply(NO_MASTER)
     else:
         connection.reads += 1
-        _KeyspaceRead(connection, connection.open_reply(now_s), args, shards).begin()
+        _KeyspaceRead(connection, connection.open_reply(now_s), args, coverage).begin()
 
 
 def _cursor_of(args: list[bytes]) -> int:
@@ -76,11 +82,27 @@ def _cursor_of(args: list[bytes]) -> int:
     return scan_cursor(args[1]) if args[0] == b"SCAN" else 0
 
 
-def _covered(service: Service, cursor: int) -> list[ShardReplica] | None:
-    """Return the replicas that lead, and those that this scan began with; None if one is gone."""
-    local = service.router.groups
-    gids = service.scans.groups(cursor) | {shard.gid for shard in service.batches.led}
-    return [local[gid] for gid in sorted(gids)] if gids <= local.keys() else None
+def _coverage(service: Service, cursor: int) -> Coverage:
+    """Return the groups that this node leads, and those that the scan has covered so far.
+
+    A scan that the node has forgotten may have covered any of its replicas.
+    """
+    earlier = service.scans.coverage(cursor)
+    if earlier is None:
+        return _served_by(service.router.groups.values())
+    return earlier.union(_served_by(service.batches.led))
+
+
+def _served_by(shards: Iterable[ShardReplica]) -> Coverage:
+    coverage = Coverage()
+    for shard in shards:
+        buckets = bucket_bits(shard.state_machine.ownership.served_runs)
+        coverage = coverage.union(Coverage(frozenset((shard.gid,)), buckets))
+    return coverage
+
+
+def _shards_of(service: Service, gids: frozenset[int]) -> list[ShardReplica]:
+    return [service.router.groups[gid] for gid in sorted(gids)]
 
 
 def _frozen(shards: list[ShardReplica]) -> bool:
@@ -110,9 +132,11 @@ class _KeyspaceRead:
         client: Connection,
         pending: PendingReply,
         args: list[bytes],
-        shards: list[ShardReplica],
+        coverage: Coverage,
     ) -> None:
+        shards = _shards_of(client.service, coverage.gids)
         self._client = client
+        self._coverage = coverage
         self._pending = pending
         self._args = args
         self._shards = shards
@@ -175,13 +199,17 @@ class _KeyspaceRead:
     def _execute(
         self, state_machines: list[ShardStateMachine], random_u64: int, encoder: ReplyEncoder
     ) -> Generator[Any, None, Any]:
-        """Execute the command, and remember the groups of a SCAN for its next call."""
+        """Execute the command, and remember the coverage of a SCAN for its next call."""
         slices = scan.execute(self._args, state_machines, random_u64, encoder, self._times_ms)
         reply: Any = yield from slices
+        cursor = _cursor_of(self._args)
+        served = _served_by(self._shards)
+        gone = self._coverage.buckets & ~served.buckets
+        if gone >> scan.bucket_at(cursor):
+            return SCAN_LOST if cursor else masters.CHANGED
         if self._args[0] == b"SCAN" and type(reply) is list:
             service = self._client.service
-            gids = frozenset(it.gid for it in self._shards)
-            service.scans.advance(_cursor_of(self._args), int(reply[0]), gids, service.turn.now_s)
+            service.scans.advance(cursor, int(reply[0]), served, service.turn.now_s)
         return reply
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
