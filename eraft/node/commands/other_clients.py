@@ -2,7 +2,7 @@
 
 In standalone mode they reach the clients of the other nodes too. The caller's node sends the
 command to the others (`peers/client_broadcast.py`), each of which runs `execute_for_peer`, and then
-combines their answers. CLIENT KILL goes there only if it names one client, and that is not here.
+combines their answers. A command on one client goes there only if that client is not here.
 """
 
 from __future__ import annotations
@@ -196,15 +196,16 @@ def _kill(context: ServerContext, session: Session, args: Args) -> Any:
     if isinstance(killed, resp.ReplyError):
         return killed
 
-    def reply_to(count: int) -> Any:
+    def reply_to(elsewhere: int) -> Any:
+        count = killed + elsewhere
         if len(args) > 3:
             return count
         return resp.OK if count else _NO_SUCH_CLIENT  # the old form, with only an address
 
     names_one = len(args) == 3 or any(it.upper() in (b"ID", b"ADDR") for it in args[2::2])
-    if names_one and not killed and _reaches_all(context, session):
+    if not (names_one and killed) and _reaches_all(context, session):
         return _count_elsewhere(context, args, reply_to)
-    return reply_to(killed)
+    return reply_to(0)
 
 
 def _kill_here(

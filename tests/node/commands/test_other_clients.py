@@ -84,10 +84,18 @@ def test_a_listed_client_can_be_killed(world: World, selector: str) -> None:
     assert answer(world, client, command) == missed
 
 
-def test_other_filters_kill_only_at_the_node_that_is_asked(world: World) -> None:
-    far, near = named(world, 1, "far"), named(world, 2, "near")
-    answer(world, world.connect(2), "CLIENT KILL TYPE normal")
-    assert near.closed and not far.closed
+@pytest.mark.parametrize("selector", ["TYPE normal", "USER default"])
+def test_other_filters_kill_the_clients_of_all_nodes(world: World, selector: str) -> None:
+    far, near, client = named(world, 1, "far"), named(world, 2, "near"), world.connect(2)
+    assert answer(world, client, f"CLIENT KILL {selector}") == replies(2)
+    assert near.closed and far.closed and not client.closed
+
+
+def test_a_client_that_kills_itself_with_the_others_gets_their_number(world: World) -> None:
+    far, client = named(world, 1, "far"), world.connect(2)
+    client.send("CLIENT KILL USER default SKIPME no")
+    world.until(lambda: bool(client.received))
+    assert client.received == replies(2) and far.closed and client.closed
 
 
 def test_a_listed_client_can_be_unblocked(world: World) -> None:
