@@ -30,7 +30,7 @@ ACQUIRE, WRITE = blocks("guides/locks.md", "lua")
 
 
 class FencedLock(Lock):
-    """A lock that counts its holders. The number of the present one is its fencing token."""
+    """A lock that gives each holder a fencing token."""
 
     fence: int | None = None
 

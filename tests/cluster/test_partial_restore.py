@@ -20,6 +20,7 @@ from eraft.tools.times import now_ms
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.archives import interrupt_at, ok
 from tests.cluster.nodes import Cluster, running
+from tests.docs.pages import blocks
 
 pytestmark = pytest.mark.slow
 
@@ -567,3 +568,18 @@ def test_a_restore_waits_only_for_the_move_of_its_database(tmp_path: Path) -> No
         wait_until(lambda: "waiting for a move" in log.read_text(), "the restore says so")
         ok("meta", "rate", 10**8, *where)
         assert waiting.wait(WAIT_S) == 0, log.read_text()
+
+
+def test_the_lock_of_the_guide_repeats_no_fencing_token_after_a_restore(source: Source) -> None:
+    client = source.clients[3]
+    acquire, write = map(client.register_script, blocks("guides/locks.md", "lua"))
+    with client.pipeline() as pipeline:
+        for _ in range(3):
+            acquire(["lock", "holders"], ["old", 60_000], pipeline)
+            pipeline.delete("lock")
+        tokens = pipeline.execute()[::2]
+    assert source.restore("--database", 3, "--replace") == 0
+    tokens.append(acquire(["lock", "holders"], ["new", 60_000]))
+    assert tokens == sorted({*tokens})
+    written = [write(["holders", "result"], [token, "done"]) for token in tokens]
+    assert written == [None, None, None, b"OK"]
