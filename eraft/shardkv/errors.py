@@ -1,5 +1,6 @@
 """Errors of commands in Redis's words, and the parsing of integer arguments."""
 
+import re
 from typing import Final
 
 from eraft import limits
@@ -15,22 +16,38 @@ def error(text: bytes) -> resp.ReplyError:
     return resp.ReplyError(b"ERR " + text)
 
 
-_LIMIT_ERRORS: Final[list[resp.ReplyError]] = []
+REFUSED: Final = b"REFUSED"
+"""The code of eraft's own refusals. Clients raise an unknown code, and do not retry. With `ERR`,
+phpredis would only return false, which job libraries ignore."""
+BUG: Final = b"BUG"
+"""The code of an internal error, for the same reason."""
+_CODE: Final = re.compile(rb"^(ERR|%b|%b) " % (REFUSED, BUG))
+_LIMIT_ERRORS: Final[dict[bytes, resp.ReplyError]] = {}
 
 
-def limit_error(text: bytes) -> resp.ReplyError:
+def refusal(text: bytes, code: bytes = REFUSED) -> resp.ReplyError:
+    """Return the error reply for a request that eraft does not execute, for a reason of its own."""
+    return resp.ReplyError(b"%b %b" % (code, text))
+
+
+def limit_error(text: bytes, code: bytes = REFUSED) -> resp.ReplyError:
     """Declare the error for a command that Redis would execute, and eraft does not.
 
     Such an error stands for a limit of eraft. A script or transaction that meets one is refused as
-    a whole, without any effect.
+    a whole, without any effect. Each text is kept for ever, so it must not quote a client.
     """
-    _LIMIT_ERRORS.append(error(text))
-    return _LIMIT_ERRORS[-1]
+    reply = refusal(text, code)
+    return _LIMIT_ERRORS.setdefault(reply, reply)
 
 
 def is_limit_error(reply: object) -> bool:
-    """Return whether a reply is from `limit_error`. Identity decides: Redis has the same texts."""
-    return type(reply) is resp.ReplyError and any(reply is it for it in _LIMIT_ERRORS)
+    """Return whether a reply is from `limit_error`. Identity decides: a script can say anything."""
+    return type(reply) is resp.ReplyError and _LIMIT_ERRORS.get(reply) is reply
+
+
+def without_code(text: bytes) -> bytes:
+    """Return the text of an error without its code, if that is ERR or one of this module."""
+    return _CODE.sub(b"", text)
 
 
 SYNTAX_ERROR: Final = error(b"syntax error")
@@ -59,8 +76,8 @@ class Aborted(CommandError):
     """A script or transaction that ends without any effect, for a reason that Redis lacks."""
 
     def __init__(self, reason: bytes) -> None:
-        self.reason = reason.removeprefix(b"ERR ")
-        super().__init__(error(self.reason + b"; nothing was executed"))
+        self.reason = without_code(reason)
+        super().__init__(refusal(self.reason + b"; nothing was executed"))
 
 
 def not_yet(what: bytes) -> resp.ReplyError:

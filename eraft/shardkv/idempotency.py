@@ -22,7 +22,7 @@ period before the previous one are deleted as one range.
 """
 
 from collections.abc import Iterable
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from zlib import crc32
 
 from eraft import limits
@@ -30,7 +30,7 @@ from eraft._impl import hashing, reply_codec, resp
 from eraft.errors import ProtocolError
 from eraft.shardkv import transactions
 from eraft.shardkv.command_table.specs import Kind
-from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.errors import CommandError, error, is_limit_error, without_code
 from eraft.shardkv.ownership import Run
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import NO_TOKENS, ReplicaRows
@@ -193,6 +193,16 @@ def answer(kept: bytes, digest: bytes) -> resp.Reply:
     """
     used_for, _, reply = kept.partition(b" ")
     return reply_codec.decode(reply) if used_for == digest else REUSED
+
+
+def with_general_codes(reply: Any) -> Any:
+    """Return a reply as a token keeps it before features.REFUSAL_CODES: limits have the code ERR.
+
+    The digest covers that reply, so it has to be the one that replicas of earlier releases keep.
+    """
+    if type(reply) is list:
+        return [*map(with_general_codes, reply)]
+    return error(without_code(reply)) if is_limit_error(reply) else reply
 
 
 def copy(name: bytes, row: bytes | None, clock_ms: int) -> list[bytes] | None:

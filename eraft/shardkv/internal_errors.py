@@ -11,7 +11,7 @@ from collections import Counter
 from typing import Final
 
 from eraft._impl import resp
-from eraft.shardkv.errors import limit_error, printable
+from eraft.shardkv.errors import BUG, limit_error, printable
 
 logger = logging.getLogger("eraft.commands")
 
@@ -24,7 +24,7 @@ BUGS: Final = (
 MemoryError, RecursionError, RuntimeError and OSError depend on the node, and eraft's own exceptions
 are control flow."""
 
-REPLY: Final = limit_error(b"internal error")
+REPLY: Final = limit_error(b"internal error", BUG)
 """If the command has an idempotency token, this reply is stored in a row, which the digest covers.
 So the text must never change."""
 

@@ -297,12 +297,16 @@ class ShardStateMachine(EntryExecutor):
             entry.cached_bytes = left_bytes
         # A reply is `given` if the leader has already run the request, as it does with a script.
         reply = reply_codec.decode(given) if given else replies[0]
-        kept = given or reply_codec.encode(reply)
+        kept = given or self._encode_for_token(reply)
         if len(kept) > limits.TOKEN_REPLIES_BYTES:
             reply = REPLY_TOO_LARGE
-            kept = reply_codec.encode(reply)
+            kept = self._encode_for_token(reply)
         self.tokens.keep(name, digest, kept, clock_ms)
         return reply
+
+    def _encode_for_token(self, reply: Any) -> bytes:
+        has_codes = self.rows.protocol >= features.REFUSAL_CODES
+        return reply_codec.encode(reply if has_codes else idempotency.with_general_codes(reply))
 
     def _replay(self, args: list[bytes]) -> Steps:
         """`_REPLAY`: execute another server's writes if the checkpoint is the expected one."""

@@ -80,23 +80,27 @@ def test_a_job_that_fails_for_good_is_gone_before_laravel_records_it(tmp_path, r
         assert app.keys() == []
 
 
-def check_listener(app: App, push: str, error: str) -> None:
-    code = f"try {{ {push}; }} catch (RedisException $error) {{ echo $error->getMessage(); }}"
-    assert error in app.php(code)
-    assert app.php(f"app('redis')->disableEvents(); {code}") == ""
-    assert app.keys() == []
+def catching(push: str) -> str:
+    return f"try {{ {push}; }} catch (RedisException $error) {{ echo $error->getMessage(); }}"
 
 
 def test_only_the_listener_reports_a_push_that_a_script_may_not_make(tmp_path, redis_url) -> None:
     with App(tmp_path, redis_url) as app:
         app.execute_command("ACL SETUSER default -rpush")
-        check_listener(app, ADD, "ERR")
+        assert "ERR" in app.php(catching(ADD))
+        assert app.php(f"app('redis')->disableEvents(); {catching(ADD)}") == ""
+        assert app.keys() == []
 
 
-@pytest.mark.parametrize("call", ["push(", "later(5, "])
-def test_only_the_listener_reports_a_job_that_is_too_large(tmp_path, eraft_url, call) -> None:
+@pytest.mark.parametrize(
+    "call", ["push('Job', $data)", "later(5, 'Job', $data)", "bulk(['Job'], $data)"]
+)
+def test_a_job_that_is_too_large_raises_without_the_listener(tmp_path, eraft_url, call) -> None:
     with App(tmp_path, eraft_url) as app:
-        check_listener(app, f"app('queue')->{call}'Job', str_repeat('x', 17 << 20))", "exceeds")
+        setup = "app('redis')->disableEvents(); $data = str_repeat('x', 17 << 20)"
+        push = catching(f"app('queue')->{call}")
+        assert app.php(f"{setup}; {push}").startswith("REFUSED an argument exceeds")
+        assert app.keys() == []
 
 
 def test_a_large_backlog_of_due_jobs_moves_in_batches(tmp_path: Path, eraft_url: str) -> None:

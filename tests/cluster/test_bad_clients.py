@@ -137,7 +137,7 @@ def test_redis_answers_with_the_same_errors(redis: str, cases: dict[bytes, bytes
 
 def test_a_value_over_the_limit_is_refused(node: Node) -> None:
     with Wire(node.client) as wire:
-        refusal = b"-ERR an argument exceeds 16777216 bytes (value_size_bytes)\r\n"
+        refusal = b"-REFUSED an argument exceeds 16777216 bytes (value_size_bytes)\r\n"
         assert wire.ask("SET", "big", bytes(limits.LARGEST_VALUE_BYTES + 1)) == refusal
         value = b"x" * limits.VALUE_SIZE_BYTES
         assert wire.ask("SET", "big", value) == b"+OK\r\n"

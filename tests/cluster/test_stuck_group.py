@@ -40,7 +40,7 @@ def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster
     cluster.wait_equal()  # a replica that lags would lack the entry, and could not skip it
     leader = cluster.wait_for_leader(1)
     with cluster.wire(leader) as wire:
-        assert wire.ask("PFADD", "n", 1) == b"-ERR internal error\r\n"
+        assert wire.ask("PFADD", "n", 1) == b"-BUG internal error\r\n"
         assert wire.ask("SET", "acknowledged", "1") == b"+OK\r\n"
         with urlopen(f"http://{cluster.node(leader)['http']}/metrics", timeout=WAIT_S) as page:
             assert b"\neraft_internal_errors_total 1.0\n" in page.read()

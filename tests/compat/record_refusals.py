@@ -26,4 +26,8 @@ def with_the_code_err() -> list[Entry]:
     return _refusals("refusals with ERR", features.COUNTED_RETURNS)
 
 
-PARTS = (with_the_code_err,)
+def with_the_code_refused() -> list[Entry]:
+    return _refusals("refusals with REFUSED", features.REFUSAL_CODES)
+
+
+PARTS = (with_the_code_err, with_the_code_refused)

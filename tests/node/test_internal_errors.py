@@ -17,7 +17,7 @@ from tests.sim.conversation import Conversation, encoded
 from tests.sim.internal_errors import answered
 from tests.sim.world import World
 
-ERROR = b"-ERR internal error\r\n"
+ERROR = b"-BUG internal error\r\n"
 
 
 def fail(*_: Any, **__: Any) -> None:
@@ -88,7 +88,7 @@ def test_in_a_scan_it_is_the_reply_and_ends_a_script(
     client = connect(world)
     assert client.ask("KEYS *") == ERROR
     reply = client.ask(planted.requests([b"KEYS", b"*"])["script"])
-    assert reply == b"-ERR internal error; nothing was executed\r\n"
+    assert reply == b"-REFUSED internal error; nothing was executed\r\n"
     assert client.ask(b"EXISTS %b\r\n" % planted.COUNTER) == b":0\r\n"
 
 

@@ -226,7 +226,7 @@ def test_replies_that_are_too_large_together_are_so_on_all_replicas() -> None:
         follower.state_machine.apply(follower.rows, index, 1, payload, None)
     assert follower.rows.digest == leader.rows.digest
     assert group.entry(reads[0])[0] == value
-    assert group.entry(reads[3]) == [found[4]]
+    assert group.entry(reads[3]) == [idempotency.with_general_codes(found[4])]
 
 
 def test_rows_of_tokens_are_checked() -> None:

@@ -35,7 +35,7 @@ def test_the_changes_of_a_collection_are_dropped_with_its_command(
 ) -> None:
     group.execute("RPUSH", "k", "a")
     raise_after(monkeypatch, b"LINSERT", KeyError())
-    assert group.execute("LINSERT", "k", "AFTER", "a", "b") == b"ERR internal error"
+    assert group.execute("LINSERT", "k", "AFTER", "a", "b") == b"BUG internal error"
     assert group.execute("LRANGE", "k", 0, -1) == [b"a"]
 
 

@@ -195,7 +195,7 @@ def test_flushing_reaches_what_is_written_already(group: Group) -> None:
 @pytest.mark.slow
 def test_the_largest_value(group: Group) -> None:
     limit = limits.VALUE_SIZE_BYTES
-    too_large = resp.ReplyError(b"ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+    too_large = resp.ReplyError(b"REFUSED string exceeds maximum allowed size (proto-max-bulk-len)")
     largest = bytes(limits.LARGEST_VALUE_BYTES)
     assert group.execute("SET", "k", largest) == resp.OK
     assert group.execute("SET", "k", bytes(limit)) == resp.OK

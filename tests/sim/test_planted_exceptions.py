@@ -18,8 +18,8 @@ from tests.sim.planted_exceptions import COUNTER
 
 pytestmark = pytest.mark.slow
 
-ERROR = b"-ERR internal error\r\n"
-ABORTED = b"-ERR internal error; nothing was executed\r\n"
+ERROR = b"-BUG internal error\r\n"
+ABORTED = b"-REFUSED internal error; nothing was executed\r\n"
 WAYS = list(product(MODES, planted.requests([b"PING"])))
 
 

@@ -54,7 +54,7 @@ from eraft.node.session.session import Port, Session
 from eraft.node.session.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
-from eraft.shardkv.errors import error, is_limit_error
+from eraft.shardkv.errors import is_limit_error, limit_error, without_code
 from eraft.shardkv.idempotency import ONCE
 from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
@@ -324,7 +324,7 @@ def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -
     """Answer a command that is not executed, and make its transaction fail too."""
     if args[0].upper() == b"EXEC":
         connection.end_transaction()
-        reply = resp.ReplyError(_ABORTED_BY + reply.removeprefix(b"ERR "))
+        reply = resp.ReplyError(_ABORTED_BY + without_code(reply))
     elif connection.session.transaction is not None:
         connection.session.transaction.refused = True
     elif args[0].upper() == b"WATCH" and is_limit_error(reply):
@@ -342,9 +342,7 @@ def _on_oversized(connection: Connection, name: bytes, limit: resp.Limit) -> Non
         resp.Limit.ARGS: b"the command has more than %d arguments" % limits.COMMAND_ARGS,
     }
     connection.session.last_command = NO_COMMAND
-    if name.upper() == b"WATCH" and connection.session.transaction is None:
-        connection.on_watch_failed()
-    _refuse(connection, [name], error(texts[limit]))
+    _refuse(connection, [name], limit_error(texts[limit]))
 
 
 def _on_protocol_error(connection: Connection, reply: bytes, encoded: bytes | Literal[0]) -> None:

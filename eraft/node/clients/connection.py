@@ -47,6 +47,7 @@ from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueu
 from eraft.node.session.session import BlockedCommand, ReplyMode, Session
 from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.errors import refusal
 from eraft.shardkv.watching import Watched
 
 logger = logging.getLogger("eraft.node")
@@ -589,7 +590,7 @@ class Connection(connection_input.ConnectionInput):
         logger.warning("disconnected client %s, which used %.1f MiB: %s", addr, held_mib, why)
         memory.on_evicted()
         if not at_once:
-            self.reply(resp.ReplyError(f"ERR {why}".encode()))
+            self.reply(refusal(why.encode()))
         self.close(why, at_once)
 
     def on_lost(self) -> None:

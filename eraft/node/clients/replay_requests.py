@@ -18,7 +18,7 @@ from eraft.node.clients.connection import Connection
 from eraft.shardkv import fence, replay
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import Kind
-from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
+from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, limit_error, to_int
 
 # The writes begin at this index of the request's arguments.
 _COMMANDS_AT: Final = 4
@@ -26,8 +26,8 @@ _NO_CHECKPOINT: Final = error(
     b"ERAFT.REPLAY follows ERAFT.STORED, and takes the key %b of a database" % replay.CHECKPOINT
 )
 _NO_WRITE: Final = error(b"ERAFT.REPLAY takes only writes to the database of its key")
-_TOO_MANY: Final = error(b"ERAFT.REPLAY takes at most %d commands" % limits.REPLAY_COMMANDS)
-_TOO_LARGE: Final = error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSACTION_BYTES)
+_TOO_MANY: Final = limit_error(b"ERAFT.REPLAY takes at most %d commands" % limits.REPLAY_COMMANDS)
+_TOO_LARGE: Final = limit_error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSACTION_BYTES)
 
 
 def admit(connection: Connection, args: list[bytes]) -> list[bytes]:

@@ -17,7 +17,7 @@ from eraft.node.routing.sentinel_master import USUAL_NAME
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
-from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.errors import CommandError, limit_error
 
 _COMMANDS: Final = frozenset(
     (
@@ -37,7 +37,7 @@ DISCOVERY: Final = frozenset(
 never need one."""
 _TOO_MANY: Final = b"a client of a sentinel has at most %d subscriptions"
 _TOO_LONG: Final = b"without a login, a channel or pattern has at most %d bytes"
-_NO_PATTERNS: Final = error(b"clients without a login have too many different patterns")
+_NO_PATTERNS: Final = limit_error(b"clients without a login have too many different patterns")
 
 
 def check_known(args: list[bytes]) -> None:
@@ -63,7 +63,7 @@ def subscribe(
     is_stranger = connection.session.account is None
     max_count = limits.STRANGER_SUBSCRIPTIONS if is_stranger else limits.SENTINEL_SUBSCRIPTIONS
     if len(names) + (0 if is_leaving else sum(map(len, own))) > max_count:
-        raise CommandError(error(_TOO_MANY % max_count))
+        raise CommandError(limit_error(_TOO_MANY % max_count))
     context.add_work(len(names) * limits.REQUEST_WORK_BYTES)
     if is_leaving:
         names = names or list(own[scope] if own else ())
@@ -83,7 +83,7 @@ def subscribe(
 def _check_share(subscriptions: Subscriptions, scope: pubsub.Scope, names: list[bytes]) -> None:
     """Raise CommandError if a stranger's subscriptions could take the room of other clients."""
     if any(len(it) > limits.NAME_CHARS for it in names):
-        raise CommandError(error(_TOO_LONG % limits.NAME_CHARS))
+        raise CommandError(limit_error(_TOO_LONG % limits.NAME_CHARS))
     table = subscriptions.tables[scope]
     is_full = len(table) >= limits.SUBSCRIBED_PATTERNS * limits.STRANGER_SHARE
     if scope is pubsub.Scope.PATTERN and is_full and any(it not in table for it in names):

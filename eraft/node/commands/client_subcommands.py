@@ -15,15 +15,13 @@ from eraft.node.commands.error_texts import NO_REPLY, error, misused, read_timeo
 from eraft.node.commands.statistics import NO_COMMAND
 from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import SYNTAX_ERROR
+from eraft.shardkv.errors import SYNTAX_ERROR, limit_error
 
 _client = CommandGroup("connection", "connection", flags="noscript loading stale")
 _client.container("CLIENT", "2.4.0", "connections")
 
 _BAD_MODE: Final = resp.ReplyError(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
-_TOO_LONG: Final = resp.ReplyError(
-    b"ERR clients can be paused for at most %d ms" % (limits.PAUSE_S * 1000)
-)
+_TOO_LONG: Final = limit_error(b"clients can be paused for at most %d ms" % (limits.PAUSE_S * 1000))
 _ON_OFF: Final = (b"ON", b"OFF")
 _ALLOWED_CHARS: Final = bytes(range(ord("!"), ord("~") + 1))
 
@@ -39,9 +37,7 @@ def set_name(session: Session, name: bytes) -> resp.ReplyError | None:
 def _refusal(what: bytes, value: bytes) -> resp.ReplyError | None:
     """Return the error for a value that a client may not set, None if it may."""
     if len(value) > limits.CLIENT_NAME_BYTES:
-        return resp.ReplyError(
-            b"ERR %b cannot be longer than %d bytes." % (what, limits.CLIENT_NAME_BYTES)
-        )
+        return limit_error(b"%b cannot be longer than %d bytes." % (what, limits.CLIENT_NAME_BYTES))
     if value.translate(None, _ALLOWED_CHARS):
         return resp.ReplyError(
             b"ERR %b cannot contain spaces, newlines or special characters." % what

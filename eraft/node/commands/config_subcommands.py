@@ -24,7 +24,7 @@ from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.settings import failed
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import SYNTAX_ERROR, printable
+from eraft.shardkv.errors import SYNTAX_ERROR, limit_error, printable
 from eraft.shardkv.glob_patterns import Pattern
 
 _config = CommandGroup("server", flags="admin noscript loading stale")
@@ -46,7 +46,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     patterns = [arg.lower() for arg in args[2:]]
     size_bytes = sum(map(len, patterns))
     if len(patterns) > limits.CONFIG_PATTERNS or size_bytes > limits.CONFIG_PATTERNS_BYTES:
-        return resp.ReplyError(b"ERR too many patterns, or too long ones")
+        return limit_error(b"too many patterns, or too long ones")
     context.add_work(size_bytes * limits.PATTERN_WORK_PER_BYTE)
     settings = context.settings.values | (_STANDALONE if session.standalone else {})
     settings |= {name: _shared_value(context, name) for name in CLUSTER_SETTINGS}

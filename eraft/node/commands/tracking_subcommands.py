@@ -11,7 +11,7 @@ from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.session.session import Session
 from eraft.node.session.tracker import Tracker
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, printable, to_int
+from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, limit_error, printable, to_int
 
 _client = CommandGroup("connection", "connection", flags="noscript loading stale")
 
@@ -23,7 +23,7 @@ _SWITCH: Final = (
 _OVERLAP: Final = (
     b"Prefix '%b' overlaps with %b prefix '%b'. Prefixes for a single client must not overlap."
 )
-_TOO_MANY: Final = error(
+_TOO_MANY: Final = limit_error(
     b"a client tracks at most %d prefixes of %d bytes each, and a node %d: use shorter ones"
     % (limits.CLIENT_PREFIXES, limits.PREFIX_BYTES, limits.TRACKED_PREFIXES)
 )

@@ -22,7 +22,7 @@ from eraft.node.events.subscriber_counts import NodeCounts, name_bytes
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import PendingReply, do_nothing
 from eraft.node.turn import Job, Turn
-from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.errors import CommandError, limit_error
 from eraft.shardkv.pubsub import Scope
 
 # A global is found faster than an enum's member.
@@ -308,12 +308,12 @@ class Subscriptions:
     def _check_room(self, scope: Scope, names: list[bytes]) -> None:
         size_bytes = sum([_size_bytes(scope, name) for name in names])
         if self.size_bytes + size_bytes > limits.SUBSCRIPTIONS_BYTES:
-            raise CommandError(error(_FULL % b"%d bytes" % limits.SUBSCRIPTIONS_BYTES))
+            raise CommandError(limit_error(_FULL % b"%d bytes" % limits.SUBSCRIPTIONS_BYTES))
         table = self.tables[scope]
         if scope is _PATTERN:
             count = len(table) + len({name for name in names if name not in table})
             if count > limits.SUBSCRIBED_PATTERNS:
-                raise CommandError(error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
+                raise CommandError(limit_error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
 
     def _remove_all(self, subscriber: Subscriber) -> Generator[None, None, None]:
         """Remove the subscriptions of a subscriber that has ended, a slice in each turn."""

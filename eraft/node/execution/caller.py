@@ -21,12 +21,12 @@ from eraft.node.session.session import Session
 from eraft.node.session.wrong_mode import NOT_STANDALONE
 from eraft.scripting import Script
 from eraft.shardkv.command_table.specs import CommandSpec
-from eraft.shardkv.errors import error
+from eraft.shardkv.errors import limit_error
 from eraft.shardkv.flushes import FLUSHDB, Sender
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.pubsub import Scope
 
-_TAKES_TURNS = error(b"this reply takes too long for a script: send the command by itself")
+_TAKES_TURNS = limit_error(b"this reply takes too long for a script: send the command by itself")
 
 
 @dataclass(slots=True)

@@ -11,16 +11,14 @@ from typing import Final
 from eraft import limits
 from eraft._impl import resp
 from eraft.errors import ProtocolError
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.errors import CommandError, limit_error
 from eraft.shardkv.rdb import dump_format
 
 _LIBRARY: Final = b"\xf5"
 _NOT_INTACT: Final = resp.ReplyError(b"ERR DUMP payload version or checksum are wrong")
 _NO_LIBRARY: Final = resp.ReplyError(b"ERR given type is not a function")
 _DAMAGED: Final = resp.ReplyError(b"ERR Failed loading library data")
-TOO_LARGE: Final = resp.ReplyError(
-    b"ERR all libraries have %d bytes at most" % limits.LIBRARIES_SIZE_BYTES
-)
+TOO_LARGE: Final = limit_error(b"all libraries have %d bytes at most" % limits.LIBRARIES_SIZE_BYTES)
 
 
 def dump(sources: Iterable[bytes]) -> bytes:

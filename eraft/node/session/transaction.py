@@ -17,7 +17,7 @@ from eraft.shardkv import idempotency, pubsub, scan, transactions
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.bounded import BOUNDED
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import CommandError, error, is_limit_error
+from eraft.shardkv.errors import CommandError, error, is_limit_error, limit_error
 from eraft.shardkv.idempotency import Token
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import Watched
@@ -33,9 +33,11 @@ _PLACEHOLDER = [b"PING"]
 _ARGUMENT_BYTES = 48  # the memory of a deferred argument besides its bytes
 _NOT_FIRST = error(b"ERAFT.ONCE key token, without a command, begins a transaction")
 _NO_TOKEN = b"%b is not allowed behind ERAFT.ONCE: a repeated transaction would execute it again"
-_TOO_MANY = error(b"a transaction has at most %d commands" % limits.TRANSACTION_COMMANDS)
-_TOO_MANY_SCRIPTS = error(b"a transaction has at most %d scripts" % limits.TRANSACTION_SCRIPTS)
-_TOO_LARGE = error(b"a transaction has at most %d bytes" % limits.TRANSACTION_BYTES)
+_TOO_MANY = limit_error(b"a transaction has at most %d commands" % limits.TRANSACTION_COMMANDS)
+_TOO_MANY_SCRIPTS = limit_error(
+    b"a transaction has at most %d scripts" % limits.TRANSACTION_SCRIPTS
+)
+_TOO_LARGE = limit_error(b"a transaction has at most %d bytes" % limits.TRANSACTION_BYTES)
 
 
 def not_allowed(spec: CommandSpec) -> resp.ReplyError:

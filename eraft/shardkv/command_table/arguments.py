@@ -14,6 +14,7 @@ from eraft.shardkv.errors import (
     SYNTAX_ERROR,
     CommandError,
     error,
+    limit_error,
     not_yet,
     parse_digits,
     parse_int,
@@ -143,7 +144,7 @@ def scan_pattern(text: bytes) -> bytes:
     """Read MATCH."""
     if len(text) > limits.PATTERN_SIZE_BYTES:
         size_bytes = limits.PATTERN_SIZE_BYTES
-        raise CommandError(error(b"pattern exceeds maximum allowed size (%d)" % size_bytes))
+        raise CommandError(limit_error(b"pattern exceeds maximum allowed size (%d)" % size_bytes))
     return text
 
 

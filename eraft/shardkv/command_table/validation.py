@@ -54,7 +54,7 @@ _MISSING = b"Not in eraft: %b"
 CROSSSLOT = resp.ReplyError(b"CROSSSLOT Keys in request don't hash to the same slot")
 _KEY_TOO_LARGE = limit_error(b"key exceeds maximum allowed size (%d)" % limits.KEY_SIZE_BYTES)
 _TOO_MANY_KEYS = limit_error(b"more keys than one command may have (%d)" % limits.COMMAND_KEYS)
-_TOO_MANY_ARGS = error(
+_TOO_MANY_ARGS = limit_error(
     b"more arguments than this command may have (%d)" % limits.SERVER_COMMAND_ARGS
 )
 

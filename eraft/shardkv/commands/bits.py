@@ -18,12 +18,13 @@ from eraft.shardkv.errors import (
     limit_error,
     parse_int,
     to_int,
+    without_code,
 )
 from eraft.shardkv.types.keyspace import Data, Head, Reply, View
 from eraft.shardkv.types.strings import Patch, is_paged, max_size_bytes, overwrite
 
 NO_OFFSET: Final = error(b"bit offset is not an integer or out of range")
-OFFSET_TOO_LARGE: Final = limit_error(NO_OFFSET.removeprefix(b"ERR "))
+OFFSET_TOO_LARGE: Final = limit_error(without_code(NO_OFFSET))
 """The same text for an offset that Redis would accept, but that is beyond eraft's limit."""
 _NO_BIT = error(b"bit is not an integer or out of range")
 _NO_WANTED_BIT = error(b"The bit argument must be 1 or 0.")

@@ -3,14 +3,16 @@
 `__init__.py` explains the declarations, and the helpers that all commands share.
 """
 
+from eraft import features
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import error
+from eraft.shardkv.errors import error, limit_error
 from eraft.shardkv.types.keyspace import Reply, View
 
 _NO_FREQUENCY = error(
     b"An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when"
     b" switching between policies at runtime LRU and LFU data will take some time to adjust."
 )
+_NO_IDLE_TIME = limit_error(b"eraft does not track when a key is used, so it knows no idle time")
 _SHARED = 2**31 - 1
 """The reference count that Redis reports for a value that all keys share."""
 
@@ -51,13 +53,14 @@ def refcount(view: View, key: bytes) -> Reply:
 @generic.read(
     "OBJECT IDLETIME key",
     "2.2.3",
-    "Returns 0 for a key that exists",
-    differs="The reply is 0 for every key that exists, because eraft does not track when a"
-    " key is used.",
+    "Refused, because eraft does not track when a key is used",
     **_FACTS,
 )
 def idletime(view: View, key: bytes) -> Reply:
-    return None if view.head(key) is None else 0
+    if view.head(key) is None:
+        return None
+    # Older releases answer 0, and a token may keep that reply.
+    return _NO_IDLE_TIME if view.protocol >= features.REFUSAL_CODES else 0
 
 
 @generic.read(

@@ -24,6 +24,7 @@ from eraft.shardkv.errors import (
     CommandError,
     error,
     to_int,
+    without_code,
     wrong_arity,
 )
 from eraft.shardkv.types.keyspace import Data, Head, Reply, View
@@ -431,8 +432,7 @@ def msetex(data: Data, _keys: list[bytes], args: list[bytes]) -> Reply:
 
 
 _IN_PLACE = {"copies": True, "in_place": True}
-_TOO_LARGE_FOR_REDIS = resp.ReplyError(bytes(VALUE_TOO_LARGE))
-"""A copy with the same text. `is_limit_error` goes by identity, so it does not know this one."""
+_TOO_LARGE_FOR_REDIS = error(without_code(VALUE_TOO_LARGE))
 
 
 def _check_size(data: Data, size_bytes: int) -> None:

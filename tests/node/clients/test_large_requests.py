@@ -95,7 +95,7 @@ def test_a_transaction_stores_and_publishes_the_largest_value(cluster):
 def test_a_larger_value_is_refused_and_its_connection_stays(cluster):
     cluster.world.nodes[cluster.node_id].service.value_size_bytes = 1024
     large = encoded(b"SET", b"{k}", bytes(1025))
-    refusal = b"-ERR an argument exceeds 1024 bytes (value_size_bytes)\r\n"
+    refusal = b"-REFUSED an argument exceeds 1024 bytes (value_size_bytes)\r\n"
     assert cluster.ask("SET {k} 1", large, "GET {k}") == OK + refusal + replies(b"1")
     got = cluster.ask("MULTI", "INCR {k}", large, "EXEC", "GET {k}")
     assert got.startswith(OK + b"+QUEUED\r\n" + refusal + b"-EXECABORT")
@@ -127,7 +127,7 @@ def test_a_request_has_to_fit_a_frame_with_its_scripts(cluster, monkeypatch):
     sha1 = cluster.ask(encoded(b"SCRIPT", b"LOAD", b"return 1 --" + 900 * b"x")).split()[1]
     monkeypatch.setattr(limits, "ENTRY_COMMAND_BYTES", 2000)
     got = cluster.ask(*(encoded(b"EVALSHA", sha1, b"0", bytes(it)) for it in (900, 1100)))
-    assert got.startswith(b":1\r\n-ERR the request and its scripts exceed")
+    assert got.startswith(b":1\r\n-REFUSED the request and its scripts exceed")
 
 
 @pytest.mark.system
@@ -283,7 +283,7 @@ def test_before_the_upgrade_a_front_asks_for_nothing_new(small_pieces, monkeypat
     cluster = cluster_of("relayed")
     cluster.fill()
     assert cluster.ask("LRANGE {k}l 0 799") == replies(MEMBERS[:800])
-    assert cluster.ask("LRANGE {k}l 0 -1").startswith(b"-ERR the reply exceeds")
+    assert cluster.ask("LRANGE {k}l 0 -1").startswith(b"-REFUSED the reply exceeds")
     sent = intercept(cluster.world, cluster.node_id, frames.RELAY)
     for _ in range(2):
         cluster.connect().ask("DBSIZE")

@@ -81,7 +81,7 @@ def test_what_a_client_sends_before_it_reads_is_bounded(world: World, client: Co
     client.send(b"PING\r\n" * 100)
     assert client.closed == "more than 1000 bytes were sent before earlier replies were read"
     world.settle()
-    assert client.received == f"-ERR {client.closed}\r\n".encode()
+    assert client.received == f"-REFUSED {client.closed}\r\n".encode()
 
 
 GETEX = encoded(b"GETEX", b"a")

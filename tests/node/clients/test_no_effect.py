@@ -67,7 +67,7 @@ REFUSALS = {
 @pytest.mark.parametrize("body", ENDS)
 def test_a_script_cannot_catch_a_limit(client: Conversation, body: str) -> None:
     reply = client.ask(script(f"pcall(function() {body} end)"))
-    assert reply.startswith(b"-ERR ") and ENDS[body] in reply and reply.endswith(NOTHING)
+    assert reply.startswith(b"-REFUSED ") and ENDS[body] in reply and reply.endswith(NOTHING)
     assert client.ask("GET {k}a") == UNCHANGED
 
 
@@ -133,7 +133,7 @@ def test_the_next_script_does_not_see_the_dropped_writes(
 def test_a_transaction_at_a_limit_has_no_effect(client: Conversation, commands: list) -> None:
     first = commands[:1] if len(commands) > 1 else []
     reply = client.ask("MULTI", *first, "SET {k}a new", *commands[len(first) :], "EXEC")
-    assert b"+QUEUED\r\n-ERR " in reply and reply.endswith(NOTHING)
+    assert b"+QUEUED\r\n-REFUSED " in reply and reply.endswith(NOTHING)
     assert client.ask("GET {k}a") == UNCHANGED
 
 

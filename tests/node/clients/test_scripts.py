@@ -173,7 +173,9 @@ def test_a_script_has_no_requests_with_a_token(client: Conversation) -> None:
 def test_a_script_stays_in_its_bucket(client: Conversation) -> None:
     write = b"redis.call('set', 'k', 1) return redis.call('set', 'other', 1)"
     reply = client.ask(encoded(b"EVAL", write, b"0"))
-    assert reply.startswith(b"-ERR Script attempted to access a non local key in a cluster node")
+    assert reply.startswith(
+        b"-REFUSED Script attempted to access a non local key in a cluster node"
+    )
     assert client.ask("GET k", "GET other") == b"$-1\r\n$-1\r\n"
 
 
@@ -374,7 +376,7 @@ def test_the_scripts_of_a_transaction_have_a_limit_together(
     assert replies.endswith(b"(script_time_s); nothing was executed\r\n")
     many = encoded(b"EVAL", INCR, b"1", b"k") * (limits.TRANSACTION_SCRIPTS + 1)
     replies = client.ask(pipeline("MULTI") + many + pipeline("EXEC", "GET k"))
-    assert replies.count(b"-ERR a transaction has at most 1000 scripts") == 1
+    assert replies.count(b"-REFUSED a transaction has at most 1000 scripts") == 1
     assert replies.endswith(b"$1\r\n1\r\n")
 
 
@@ -384,7 +386,9 @@ def test_the_scripts_of_a_transaction_return_no_more_than_one_command(
     monkeypatch.setattr(limits, "TRANSACTION_SCRIPTS_S", 60)  # a busy machine takes longer
     script = encoded(b"EVAL", b"return string.rep('x', 5000000)", b"0")
     replies = client.ask("MULTI", *[script] * 8, "INCR {k}n", "EXEC")
-    assert replies.endswith(b"D\r\n-ERR the reply exceeds 33554432 bytes; nothing was executed\r\n")
+    assert replies.endswith(
+        b"D\r\n-REFUSED the reply exceeds 33554432 bytes; nothing was executed\r\n"
+    )
     assert client.ask("EXISTS {k}n") == b":0\r\n"
 
 

@@ -101,7 +101,7 @@ def test_the_size_of_a_transaction_has_a_limit(
 ) -> None:
     monkeypatch.setattr(limits, "TRANSACTION_BYTES", 1000)
     replies = client.ask("MULTI", *[f"APPEND k {'x' * 400}"] * 3, "EXEC", "EXISTS k")
-    assert replies.count(b"+QUEUED\r\n-ERR a transaction has at most") == 1
+    assert replies.count(b"+QUEUED\r\n-REFUSED a transaction has at most") == 1
     assert replies.endswith(b"because of previous errors.\r\n:0\r\n")
 
 
@@ -109,5 +109,5 @@ def test_the_size_of_a_transaction_has_a_limit(
 def test_the_reply_to_a_transaction_has_a_limit(client: Conversation) -> None:
     client.ask(encoded(b"SET", b"a", bytes(limits.VALUE_SIZE_BYTES)))
     replies = client.ask("MULTI", "SET {a}b 1", *["GET a"] * 10, "EXEC", "EXISTS {a}b")
-    assert b"\n-ERR the reply exceeds 33554432 bytes; nothing" in replies
+    assert b"\n-REFUSED the reply exceeds 33554432 bytes; nothing" in replies
     assert replies.endswith(b":0\r\n")

@@ -137,7 +137,7 @@ def test_watched_keys_have_limits(
     monkeypatch.setattr(limits, name, limit)
     assert client.ask("WATCH {k}1", "WATCH {k}2 {k}1 {k}2") == b"+OK\r\n" * 2
     replies = client.ask(pipeline("WATCH {k}3", *WRITES))
-    assert replies.startswith(b"-ERR a connection watches at most") and replies.endswith(NULL)
+    assert replies.startswith(b"-REFUSED a connection watches at most") and replies.endswith(NULL)
 
 
 def test_watched_keys_count_as_memory(world: World, client: Conversation) -> None:

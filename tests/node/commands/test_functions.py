@@ -163,7 +163,7 @@ def test_no_dump_is_too_large() -> None:
     half = dump_format.encode(b"x" * (limits.LIBRARIES_SIZE_BYTES // 2 + 1))
     payload = dump_format.sealed(2 * (b"\xf5" + half)).decode("latin-1")
     reply = ask(world, world.connect(1), "FUNCTION", "RESTORE", payload)
-    assert reply == b"-ERR all libraries have 1048576 bytes at most\r\n"
+    assert reply == b"-REFUSED all libraries have 1048576 bytes at most\r\n"
 
 
 @pytest.mark.slow
@@ -200,7 +200,9 @@ def test_a_library_that_cannot_fit_is_refused_before_it_is_compiled(monkeypatch)
     world = opened()
     source = library("a", "f") + "\n--" + "x" * limits.LIBRARIES_SIZE_BYTES
     reply = ask(world, world.connect(world.leader(0)), "FUNCTION", "LOAD", source)
-    assert reply == b"-ERR all libraries have %d bytes at most\r\n" % limits.LIBRARIES_SIZE_BYTES
+    assert (
+        reply == b"-REFUSED all libraries have %d bytes at most\r\n" % limits.LIBRARIES_SIZE_BYTES
+    )
 
 
 @pytest.mark.slow

@@ -286,7 +286,7 @@ def test_the_keys_of_a_command_with_a_token_are_also_those_of_the_command(do: Do
 
 
 def test_config_get_has_limits(do: Do) -> None:
-    too_many = error("ERR too many patterns, or too long ones")
+    too_many = error("REFUSED too many patterns, or too long ones")
     assert do(b"CONFIG GET ".split() + [b"a"] * (limits.CONFIG_PATTERNS + 1)) == too_many
     assert do([b"CONFIG", b"GET", b"*" * (limits.CONFIG_PATTERNS_BYTES + 1)]) == too_many
 

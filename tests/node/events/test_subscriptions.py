@@ -94,7 +94,9 @@ def test_many_names_take_several_turns_and_leave_nothing_behind(world: World) ->
 def test_too_many_subscriptions_are_refused(world, monkeypatch, limit, value, command) -> None:
     monkeypatch.setattr(limits, limit, value)
     client = subscribed(world, 1, f"{command} a b")
-    assert client.ask(f"{command} c").startswith(b"-ERR the subscriptions of this node are limited")
+    assert client.ask(f"{command} c").startswith(
+        b"-REFUSED the subscriptions of this node are limited"
+    )
     assert client.ask(f"{command} a").endswith(b":2\r\n")
     assert ask(world, "PUBLISH a 1", "PUBLISH c 1") == replies(1, 0)
 
@@ -102,9 +104,13 @@ def test_too_many_subscriptions_are_refused(world, monkeypatch, limit, value, co
 def test_long_names_are_refused(world: World) -> None:
     long = b"?" * limits.MIB
     for words in ([b"PSUBSCRIBE", long], [b"PUBSUB", b"CHANNELS", long]):
-        assert ask(world, encoded(*words)).startswith(b"-ERR pattern exceeds maximum allowed size")
+        assert ask(world, encoded(*words)).startswith(
+            b"-REFUSED pattern exceeds maximum allowed size"
+        )
     for words in ([b"SUBSCRIBE", long], [b"PUBLISH", long, b"1"], [b"SPUBLISH", long, b"1"]):
-        assert ask(world, encoded(*words)).startswith(b"-ERR channel exceeds maximum allowed size")
+        assert ask(world, encoded(*words)).startswith(
+            b"-REFUSED channel exceeds maximum allowed size"
+        )
     assert b"EXECABORT" in ask(world, "MULTI", encoded(b"PUBLISH", long, b"1"), "EXEC")
 
 
@@ -204,7 +210,7 @@ def test_the_subscriber_whose_patterns_delay_the_others_ends(world: World, monke
     costly = subscribed(world, 1, encoded(b"PSUBSCRIBE", *(b"*%d" % it for it in range(500))))
     other = subscribed(world, 1, "PSUBSCRIBE *s *t")
     ask(world, *["PUBLISH news 1"] * 30)
-    assert costly.received.startswith(b"-ERR its patterns take too long")
+    assert costly.received.startswith(b"-REFUSED its patterns take too long")
     assert (len(messages(other)), other.closed) == (30, "")
 
 

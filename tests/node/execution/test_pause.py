@@ -148,7 +148,9 @@ def test_what_waits_is_dropped_with_its_connection(place: Place, world: World) -
 
 def test_a_pause_has_a_limit() -> None:
     client = opened(nodes=1).connect(1)
-    assert client.ask(f"CLIENT PAUSE {limits.PAUSE_S * 1000 + 1}").startswith(b"-ERR clients can")
+    assert client.ask(f"CLIENT PAUSE {limits.PAUSE_S * 1000 + 1}").startswith(
+        b"-REFUSED clients can"
+    )
     assert client.ask("SET a 1") == b"+OK\r\n"
     assert client.ask(f"CLIENT PAUSE {limits.PAUSE_S * 1000}") == b"+OK\r\n"
 

@@ -85,5 +85,5 @@ def test_a_value_that_no_reply_can_have_ends_it_without_an_effect(world, client,
     answer(world, client, f"SETRANGE k {limits.REPLY_SIZE_BYTES} x")
     world.tick()
     reply, _ = run(world, client, "GET k | INCR {k}n")
-    assert reply == b"-ERR the reply exceeds 33554432 bytes; nothing was executed\r\n"
+    assert reply == b"-REFUSED the reply exceeds 33554432 bytes; nothing was executed\r\n"
     assert answer(world, client, "EXISTS {k}n") == replies(0)

@@ -42,7 +42,7 @@ def test_a_value_that_equals_a_key_gets_no_tag(ask):
 def test_the_tag_counts_for_the_size_of_a_key(ask):
     key = b"k" * (limits.KEY_SIZE_BYTES - len("{db0}"))
     assert ask(encoded(b"SET", key, b"v")) == OK
-    assert ask(encoded(b"SET", key + b"k", b"v")).startswith(b"-ERR key exceeds")
+    assert ask(encoded(b"SET", key + b"k", b"v")).startswith(b"-REFUSED key exceeds")
 
 
 def test_a_mixed_pipeline_takes_one_entry(world, ask):

@@ -61,14 +61,14 @@ def test_the_largest_key() -> None:
     assert admitted(b"GET", largest) == [b"GET", largest]
     for args in ([b"GET"], [b"EXISTS", b"a"], [b"SET", b"v"]):
         args.insert(1, largest + b"k")
-        assert refused(args).startswith(b"ERR key exceeds maximum allowed size")
+        assert refused(args).startswith(b"REFUSED key exceeds maximum allowed size")
 
 
 def test_the_largest_pattern() -> None:
     largest = b"*" * limits.PATTERN_SIZE_BYTES
     assert admitted(b"KEYS", largest)
-    assert refused([b"KEYS", largest + b"*"]).startswith(b"ERR pattern exceeds")
-    assert refused([b"SCAN", b"0", b"MATCH", largest + b"*"]).startswith(b"ERR pattern exceeds")
+    assert refused([b"KEYS", largest + b"*"]).startswith(b"REFUSED pattern exceeds")
+    assert refused([b"SCAN", b"0", b"MATCH", largest + b"*"]).startswith(b"REFUSED pattern exceeds")
 
 
 def test_keys_and_bucket() -> None:

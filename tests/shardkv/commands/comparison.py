@@ -24,6 +24,7 @@ def typed(reply: Any) -> Any:
 def compare(redis: Connection, commands: list[list[bytes]]) -> None:
     """Execute on both and compare every reply."""
     group = Group(wall_ms=2_000_000_000_000)
+    group.configure()
     redis.execute(b"FLUSHALL")
     theirs = redis.pipeline(commands)
     for index, (args, reply) in enumerate(zip(commands, theirs, strict=True)):

@@ -6,7 +6,6 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.shardkv.errors import error
 from tests.shardkv.commands.comparison import compare
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
@@ -105,7 +104,7 @@ def test_what_one_command_does_with_bits_is_bounded(
 
 def test_no_bit_is_set_beyond_the_largest_value(group: Group) -> None:
     offset = limits.VALUE_SIZE_BYTES * 8 - 8
-    refused = error(b"bit offset is not an integer or out of range")
+    refused = b"REFUSED bit offset is not an integer or out of range"
     assert group.execute("BITFIELD", "k", "SET", "u9", offset, 1) == refused
     assert group.execute("EXISTS", "k") == 0
     assert group.execute("BITFIELD", "k", "GET", "u9", offset, "SET", "u8", offset, 1) == [0, 0]

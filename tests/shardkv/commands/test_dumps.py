@@ -94,7 +94,7 @@ def test_other_versions_and_types(group: Group) -> None:
     assert group.execute("RESTORE", "k", 0, signed(b"\0\x01x", version=9)) == resp.OK
     assert group.execute("GET", "k") == b"x"
     reply = group.execute("RESTORE", "k", 0, signed(b"\x07\x01\x01x"), "REPLACE")
-    assert reply.startswith(b"ERR eraft does not restore values of modules")
+    assert reply.startswith(b"REFUSED eraft does not restore values of modules")
     group.configure()
     assert group.execute("RESTORE", "k", 0, VALKEY_HASH, "REPLACE") == resp.OK
     assert group.execute("HPEXPIRETIME", "k", "FIELDS", 1, "a") == [0x01A2AEF9D8C1]

@@ -431,7 +431,6 @@ TRANSCRIPTS = {
         OBJECT ENCODING k => "embstr"
         APPEND k 4 => :45
         object encoding k => "raw"
-        OBJECT IDLETIME k => :0
         OBJECT FREQ => -ERR wrong number of arguments for 'object|freq' command
         OBJECT FOO k => -ERR unknown subcommand 'FOO'. Try OBJECT HELP.
     """,

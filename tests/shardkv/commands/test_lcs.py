@@ -37,4 +37,4 @@ def test_the_largest_values(group: Group) -> None:
     assert group.execute("LCS", "{k}a", "{k}b") == value
     group.execute("APPEND", "{k}b", "x")
     error = group.execute("LCS", "{k}a", "{k}b", "LEN")
-    assert error == b"ERR LCS takes two values of at most 8192 bytes together"
+    assert error == b"REFUSED LCS takes two values of at most 8192 bytes together"

@@ -147,7 +147,7 @@ def test_without_a_logged_budget_commands_are_as_in_protocol_3(filled: Group) ->
     filled.rows.budget_bytes = 1
     assert filled.execute("LREM", "{k}list", 0, 1000) == 200
     assert filled.entry(*copies("a")) == [
-        b"ERR one command combines, sorts or copies at most 1073741824 bytes of elements"
+        b"REFUSED one command combines, sorts or copies at most 1073741824 bytes of elements"
     ]
 
 

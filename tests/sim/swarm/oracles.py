@@ -16,9 +16,7 @@ from tests.sim.replica_rows import rows_of
 from tests.sim.swarm.crowds import ELEMENT_MARK, TASK_MARK, Form, Request
 from tests.sim.swarm.operations import Effect
 
-REFUSAL = re.compile(
-    rb"MOVED|TRYAGAIN|CLUSTERDOWN|LOADING|EXECABORT|ERR .*(exceed|nothing was exec)"
-)
+REFUSAL = re.compile(rb"MOVED|TRYAGAIN|CLUSTERDOWN|LOADING|EXECABORT|REFUSED")
 """The errors that promise that a request had no effect."""
 AS_IN_REDIS = b"ERR no such key"
 """The only error that Redis has for these operations."""

@@ -13,7 +13,7 @@ from tests.sim.swarm.oracles import check_elements, check_errors
 from tests.sim.swarm.seeds import run_seed
 
 JOB, NOTHING, ONE = b"*1\r\n$3\r\n<0>\r\n", b"*0\r\n", b":1\r\n"
-TOO_LARGE = b"-ERR the reply exceeds 9 bytes\r\n"
+TOO_LARGE = b"-REFUSED the reply exceeds 9 bytes\r\n"
 TIMEOUT = b"-TIMEOUT outcome unknown\r\n"
 
 
