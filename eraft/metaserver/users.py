@@ -28,6 +28,8 @@ DEFAULT: Final = "default"
 _ALL: Final = "+@all"
 _NONE: Final = "-@all"
 _HASH = re.compile(r"[0-9a-f]{64}")
+_BLANK: Final = re.compile(r"[\s\0]", re.ASCII)
+"""The characters that Redis allows neither in a user's name nor in a pattern."""
 _BAD_HASH: Final = (
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal"
     " characters"
@@ -70,6 +72,19 @@ class RuleError(ProtocolError):
         super().__init__(f"Error in ACL SETUSER modifier '{rule}': {why}")
 
 
+def check_blanks(name: str, rules: Iterable[str]) -> None:
+    """Raise ProtocolError if a name or a pattern has white space or a null character.
+
+    ACL LIST and ACL files separate their words by white space. Logs and backups of earlier releases
+    may have such users, so this check belongs to the admission of a change, not to its execution.
+    """
+    if _BLANK.search(name):
+        raise ProtocolError("Usernames can't contain spaces or null characters")
+    for rule in rules:
+        if rule.startswith(("~", "%", "&")) and _BLANK.search(rule):
+            raise RuleError(rule.partition("\0")[0], "Syntax error")
+
+
 @dataclass(slots=True, frozen=True)
 class User:
     """A user's credentials and permissions. A new user has no permissions."""
@@ -85,6 +100,11 @@ class User:
     """Patterns of keys: ~pattern, or %R~pattern and %W~pattern for reading or writing alone."""
     channels: Texts = ()
     """Patterns of channels, each behind its `&`."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the user lets clients in without a password."""
+        return self.enabled and self.any_password
 
     @property
     def merged_keys(self) -> tuple[str, ...]:
@@ -203,7 +223,7 @@ def _with_pattern(rules: tuple[str, ...], rule: str, kept: str, every: str) -> t
     return rules if kept in rules else (*rules, kept)
 
 
-_FIRST_USER = User(True, True, (), (_ALL,), ("~*",), ("&*",))
+FIRST_USER: Final = User(True, True, (), (_ALL,), ("~*",), ("&*",))
 """The default user of a new cluster. It needs no password, and may do everything."""
 
 
@@ -223,7 +243,7 @@ class Accounts(ClusterSettings):
     only: str = ""
     """The one user whose clients are let in while a backup is restored, "" for all."""
     users: Annotated[Mapping[str, User], _read_users] = field(
-        default_factory=lambda: {DEFAULT: _FIRST_USER}
+        default_factory=lambda: {DEFAULT: FIRST_USER}
     )
     libraries: Annotated[Libraries, schema.Since(2)] = ()
     """The function libraries, in the order of their names."""

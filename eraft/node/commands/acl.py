@@ -12,7 +12,7 @@ from typing import Any, Final
 from eraft._impl import resp
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.operations import DeleteUsers, SetUser
-from eraft.metaserver.users import DEFAULT, read_rules
+from eraft.metaserver.users import DEFAULT, check_blanks, read_rules
 from eraft.node.auth.authenticator import NO_PASSWORD
 from eraft.node.commands.accounts_change import change, change_all, refused
 from eraft.node.commands.client_subcommands import describe
@@ -36,7 +36,6 @@ _NOT_NEEDED: Final = resp.ReplyError(
     b"ERR AUTH <password> called without any password configured for the default user."
     b" Are you sure your configuration is correct?"
 )
-_BAD_NAME: Final = resp.ReplyError(b"ERR Usernames can't contain spaces or null characters")
 _NO_NAME: Final = resp.ReplyError(b"ERR Usernames can't be empty")
 _OF_FILE: Final = {
     "flags": "admin",
@@ -61,7 +60,7 @@ def log_in(
     account = authenticator.authenticate(name, password, (session.addr, session.laddr))
     if account is None:
         known = authenticator.accounts.get(name)
-        if known is not None and known.user.enabled and known.user.any_password:
+        if known is not None and known.user.is_open:
             return NO_PASSWORD  # only local clients may use this user, whatever the password
         authenticator.denials.add(b"auth", b"AUTH", name, lambda: describe(context, session))
         return WRONG_PASSWORD
@@ -102,17 +101,16 @@ def _whoami(_context: ServerContext, session: Session, _args: Args) -> Any:
     " has.",
 )
 def _setuser(context: ServerContext, _session: Session, args: Args) -> Any:
-    name = args[2]
+    name = args[2].decode("latin-1")
     if not name:
         return _NO_NAME
-    if b" " in name or b"\0" in name:
-        return _BAD_NAME
     rules = read_rules(filter(None, args[3:]))  # an empty rule changes nothing
     try:
+        check_blanks(name, rules)
         check_command_rules(rules)
     except ProtocolError as refusal:
         return refused(str(refusal))
-    return change(context, SetUser(name.decode("latin-1"), rules), lambda _: resp.OK)
+    return change(context, SetUser(name, rules), lambda _: resp.OK)
 
 
 @_acl.local("ACL DELUSER username [username ...]", "6.0.0", "Removes users", flags="admin")

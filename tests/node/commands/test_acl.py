@@ -91,6 +91,28 @@ def test_rules_may_name_what_they_may_in_redis(redis: RealRedis) -> None:
         assert ours[:1] == theirs[:1] == b"-"
 
 
+@pytest.mark.parametrize("form", [b"%b", b"y|~%b", b"y|%%R~%b", b"y|&%b", b"y|>%b"])
+def test_names_and_patterns_take_the_bytes_that_they_take_in_redis(
+    redis: RealRedis, form: bytes
+) -> None:
+    node = LocalNode()
+    for byte in range(256):
+        name, *rules = form.split(b"|")
+        word = b"a%cb" % byte
+        words = [name, b"reset", rules[0] % word] if rules else [word]
+        for ask in ([b"ACL", b"SETUSER", *words], [b"ACL", b"DELUSER", words[0]]):
+            ours = resp.encode([node.execute(node.connect(), ask)], 0, 1, 2)
+            # An error of eraft shows a control character as a space.
+            assert ours.split() == redis.ask(ask).split()
+
+
+@pytest.mark.parametrize("rules", [b"allkeys ~a", b"~* %R~a", b"allchannels &a", b"&* &a"])
+def test_no_pattern_follows_that_for_everything(redis: RealRedis, rules: bytes) -> None:
+    ours, theirs = ask_both(redis, LocalNode(), b"ACL SETUSER x reset " + rules)
+    assert ours == theirs
+    assert ours.startswith(b"-ERR")
+
+
 def test_users_of_newer_servers_are_carried_over() -> None:
     """The rules have the form of ACL LIST in Valkey 9.1.0 and Redis 8.8.0."""
     node = LocalNode()
