@@ -37,9 +37,10 @@ Restores a backup into an empty cluster, or a part of it into a cluster that ser
 must have the same mode as the original, but may have different groups and nodes. The command
 verifies a directory before it loads anything.
 
-A whole backup brings its users and functions. The cluster refuses other clients until the restore
-is complete. With --database, only that database refuses them, and users stay as they are. In
-cluster mode, --match restores some keys, and the whole cluster refuses clients meanwhile.
+A whole backup brings its users and functions, but never lets clients in without a password where
+the cluster did not. The cluster refuses other clients until the restore is complete. With
+--database, only that database refuses them, and users stay as they are. In cluster mode, --match
+restores some keys, and the whole cluster refuses clients meanwhile.
 
 If the command is interrupted, clients are still refused: run it again.
 """
@@ -177,7 +178,7 @@ def _restore(
     if not is_read_twice:
         _warn_of_sizes(nodes, backup, tally)
     if args.dry_run and not is_partial and backup.accounts is not None:
-        restoring.announce_settings(nodes, backup.accounts)
+        restoring.announce(nodes, backup.accounts)
     verbs = ("key would be", "keys would be") if args.dry_run else ("key was", "keys were")
     rate = layout.size(tally.bucket_bytes.total()) if is_partial else bar.rate()
     print(f"{counted(tally.keys, *verbs)} restored, {rate}")

@@ -31,7 +31,7 @@ from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.quoting import counted
-from eraft.tools.backup import clock_offsets, group_copies, markers
+from eraft.tools.backup import clock_offsets, group_copies, markers, protection
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.backup.database_restore import OtherRestore
@@ -325,8 +325,9 @@ def restore(
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
         for commands in batches:
             sender.send(commands)
-        if (accounts := users()) is not None:
-            for name in announce_settings(nodes, accounts):
+        if (in_backup := users()) is not None:
+            accounts, replaced = announce(nodes, in_backup)
+            for name in replaced:
                 # `_restore_accounts` skips default values, so the old sizes are cleared here.
                 if name in _SIZES:
                     through_elections(partial(sender.call, "CONFIG", "SET", name, ""))
@@ -358,18 +359,24 @@ def check_settings(nodes: Nodes, restored: Accounts) -> None:
             )
 
 
-def announce_settings(nodes: Nodes, restored: Accounts) -> list[bytes]:
-    """Say which of the cluster's own settings a backup replaces, and return their names."""
+def announce(nodes: Nodes, in_backup: Accounts) -> tuple[Accounts, list[bytes]]:
+    """Say what the cluster keeps against a backup, and which of its own settings it loses.
+
+    Return the users and settings to restore, and the names of the settings that they replace.
+    """
     own = group_copies.copy_accounts(nodes)
+    restored, notes = protection.preserved(in_backup, own)
     replaced = []
     for name, it in CLUSTER_SETTINGS.items():
         old, new = getattr(own, it.attribute), getattr(restored, it.attribute)
         if old not in (it.default, new) and (new != it.default or name in _SIZES):
             replaced.append(name)
             change = f'{name.decode()} from "{shown(old)}" to "{shown(new)}"'
-            progress_line.clear()
-            print(f"eraft: the backup changes {change}", file=sys.stderr)
-    return replaced
+            notes.append(f"the backup changes {change}")
+    for note in notes:
+        progress_line.clear()
+        print(f"eraft: {note}", file=sys.stderr)
+    return restored, replaced
 
 
 def _restore_accounts(

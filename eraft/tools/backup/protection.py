@@ -1,0 +1,43 @@
+"""The users and settings of a backup that a restore must not apply, as they would open the cluster.
+
+A user is *open* if it lets clients in without a password. A cluster is *protected* unless its user
+`default` is open and may do everything, as in a new cluster.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from eraft.metaserver.users import DEFAULT, FIRST_USER, Accounts, User
+from eraft.quoting import shown
+
+
+def preserved(backup: Accounts, own: Accounts) -> tuple[Accounts, list[str]]:
+    """Return what a cluster with `own` takes of a backup, and a sentence for each difference."""
+    is_protected = own.users[DEFAULT] != FIRST_USER
+    users = {}
+    notes = []
+    for name, user in backup.users.items():
+        users[name], what = _user(user, own.users.get(name), is_protected=is_protected)
+        if users[name] != user:
+            label = shown(name.encode("latin-1"))
+            notes.append(f"the user {label} {what}, as it needs no password in the backup")
+    taken = replace(backup, users=users)
+    if is_protected and own.sentinel_login and not backup.sentinel_login:
+        taken = replace(taken, sentinel_login=True)
+        notes.append('sentinel-login stays "yes", as the backup\'s "no" would open the sentinels')
+    return taken, notes
+
+
+def _user(restored: User, own: User | None, *, is_protected: bool) -> tuple[User, str]:
+    """Return the user that the cluster gets, and how it differs from `restored` if it does."""
+    if own is None:
+        if restored.is_open and is_protected:
+            return replace(restored, enabled=False), "is switched off"
+    elif restored.is_open and own != FIRST_USER:
+        return own, "keeps the login and the rights that it has in this cluster"
+    elif restored.any_password and not own.any_password:
+        # The backup switches the user off. Without its passwords, a later `on` would open it.
+        closed = replace(restored, any_password=False, passwords=own.passwords)
+        return closed, "is switched off, but keeps the passwords that it has in this cluster"
+    return restored, ""
