@@ -6,6 +6,10 @@ pid             the id of that process, for people and for tools
 log/            the write-ahead log
 state/          RocksDB
 
+Only the owner can enter `log/` and `state/`, which hold all values and the digests of passwords.
+The directory itself is private if eraft creates it. Otherwise it keeps its mode: it may be a mount
+point, or be shared with other files, and nothing else in it is secret.
+
 An *identity* names the node, its cluster and the metaserver's first members. The *bootstrap
 members* are those first members, with which a new cluster begins.
 """
@@ -17,6 +21,7 @@ import glob
 import os
 import secrets
 import shutil
+import stat
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -43,6 +48,7 @@ _LOCK = "LOCK"
 _PID = "pid"
 _LOG = "log"
 _STATE = "state"
+_PRIVATE = 0o700
 BOOTSTRAP_GENERATION = 1
 """Generation of the metaserver's bootstrap replica; 0 is the node's own."""
 
@@ -183,7 +189,7 @@ def _reserved(path: str) -> Iterator[None]:
 
     Without the lock, a format that fails could remove the files of the other process.
     """
-    os.makedirs(path, exist_ok=True)
+    os.makedirs(path, _PRIVATE, exist_ok=True)
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         try:
@@ -210,8 +216,23 @@ def unformat_directory(path: str) -> None:
         os.unlink(os.path.join(path, _LOCK))
 
 
-def open_directory(path: str) -> DataDirectory:
-    """Lock the data directory and return it with its identity.
+def make_private(path: str) -> None:
+    """Close a file or a directory to all other users, if it belongs to this one.
+
+    This never fails. A node may reach another user's directory through its group, as on a volume
+    with `fsGroup` in Kubernetes, and some file systems have no modes.
+    """
+    shared = stat.S_IRWXG | stat.S_IRWXO
+    with contextlib.suppress(OSError):
+        status = os.stat(path)
+        if status.st_uid == os.geteuid() and status.st_mode & shared:
+            os.chmod(path, stat.S_IMODE(status.st_mode) & ~shared)
+
+
+def open_directory(path: str, *, keeps_modes: bool = False) -> DataDirectory:
+    """Lock the data directory, make its log and state private, and return it with its identity.
+
+    A tool gives `keeps_modes`, as it may run as another user than the node, and could lock it out.
 
     Raises:
         ConfigError: the directory is not formatted, of a newer format or not readable, its identity
@@ -232,6 +253,9 @@ def open_directory(path: str) -> DataDirectory:
             # which `_predates_passwords` recognizes an old directory.
             if identity.insecure:
                 _write_identity(path, identity)
+            if not keeps_modes:
+                make_private(os.path.join(path, _LOG))
+                make_private(os.path.join(path, _STATE))
             return DataDirectory(path, identity, lock)
         except BaseException:
             os.close(lock)
@@ -258,8 +282,8 @@ def read_pid(path: str) -> int | None:
 def _fill(path: str, identity: Identity, segment_size_bytes: int) -> None:
     """Write a new directory's contents, the identity last."""
     log_path = os.path.join(path, _LOG)
-    os.mkdir(log_path)
-    os.mkdir(os.path.join(path, _STATE))
+    os.mkdir(log_path, _PRIVATE)
+    os.mkdir(os.path.join(path, _STATE), _PRIVATE)
     options = LogOptions(identity.store_id, segment_size_bytes=segment_size_bytes)
     state = bootstrap_state(identity.node_id, identity.metaserver)
     with contextlib.closing(DiskFiles(log_path)) as files:

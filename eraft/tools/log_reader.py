@@ -65,7 +65,7 @@ def read_log(path: str, selection: tuple[int, ...]) -> list[Shown]:
     """
     _check_directory(path)
     with (
-        open_directory(path) as directory,
+        open_directory(path, keeps_modes=True) as directory,
         closing(DiskFiles(directory.log_path)) as files,
         closing(WriteAheadLog.open(files, LogOptions(directory.identity.store_id))) as log,
         closing(RocksStore(directory.state_path)) as store,
