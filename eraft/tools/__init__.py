@@ -18,6 +18,7 @@ settings/        a node's settings from files and the environment
 terminal/        progress lines, tables and log lines
 files/           password files, TOML, paths, and atomic replacement
 maxmemory.py     Redis's memory limit as a value of `database-sizes`
+process_title.py the removal of passwords from the title that `ps` shows
 times.py         moments and durations as users write and read them
 failures.py      the errors and interruptions that end a tool
 """
