@@ -16,6 +16,7 @@ from typing import Any, Final
 import eraft
 from eraft.cli import arguments, imports, output
 from eraft.errors import ConfigError, EraftError
+from eraft.tools import process_title
 
 INTERRUPTED = 130
 """The exit status that shells report after SIGINT."""
@@ -150,6 +151,8 @@ def _grouped(commands: argparse._SubParsersAction[_CommandParser]) -> Iterator[s
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit status."""
+    if argv is None:
+        process_title.hide_passwords()
     warnings.formatwarning = _plain_warning
     sys.set_int_max_str_digits(_INT_DIGITS)
     with output.unread_messages():
@@ -169,7 +172,9 @@ def _run_command(argv: Sequence[str]) -> int:
     """Import and run a command. If an import fails for a dependency, say what to install."""
     try:
         from eraft.cli.flags import login_flags
+        from eraft.tools.settings import environment
 
+        environment.check_names()
         # In eraft's container image, as in that of Redis, the word `redis-server` may be left out.
         if login_flags.word_after_flags(argv) not in (_VERSION, *MODULES):
             from eraft.tools.dev import image

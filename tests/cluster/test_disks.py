@@ -381,10 +381,10 @@ def test_a_log_of_a_newer_version_is_refused(node: Node) -> None:
     [
         ('data_dri = "/tmp"', "unknown key 'data_dri' (did you mean 'data_dir'?)"),
         ("client = 6379", "client = 6379 is not"),
-        ('data_dir = "a"\nclient = "here"', "client"),
-        ('data_dir = "a"\ntick_s = -1', "tick_s"),
+        ('data_dir = "/a"\nclient = "here"', "client"),
+        ('data_dir = "/a"\ntick_s = -1', "tick_s"),
         ("client = ", "this is not TOML"),
-        ('data_dir = "a"\nconnections = 99999999999999999999', "connections"),
+        ('data_dir = "/a"\nconnections = 99999999999999999999', "connections"),
         ("", "data_dir is missing"),
     ],
 )

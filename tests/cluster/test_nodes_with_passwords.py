@@ -1,4 +1,4 @@
-"""Passwords that a cluster has from files of earlier versions."""
+"""Logins with a password file that Windows has saved."""
 
 from pathlib import Path
 
@@ -13,10 +13,7 @@ pytestmark = pytest.mark.ci
 SAVED = "a long password\r\n".encode("utf-8-sig")
 
 
-def test_a_file_lets_its_user_in_with_and_without_its_byte_order_mark(
-    cluster: Cluster, tmp_path: Path
-) -> None:
-    """040397c bootstrapped clusters with the mark as a part of the password."""
+def test_a_byte_order_mark_is_no_part_of_the_password(cluster: Cluster, tmp_path: Path) -> None:
     file = tmp_path / "password"
     file.write_bytes(SAVED)
     file.chmod(0o600)
@@ -24,13 +21,9 @@ def test_a_file_lets_its_user_in_with_and_without_its_byte_order_mark(
     words += ("--node", cluster.node("n1")["admin"])
     with cluster.client(decode_responses=False) as client:
         node = client.get_random_node()
-        for password in (SAVED.strip(), SAVED.strip().decode("utf-8-sig").encode()):
+        for password, status in ((b"a long password", 0), (SAVED.strip(), 1)):
             rules = ("reset", "on", b">" + password, "+@all", "~*")
             client.execute_command("ACL", "SETUSER", "ops", *rules, target_nodes=node)
             result = eraft(*words)
-            assert result.returncode == 0, result.stderr
-        client.execute_command("ACL", "SETUSER", "ops", "resetpass", ">x", target_nodes=node)
-        result = eraft(*words)
-        assert result.returncode == 1
-        assert "the byte order mark at its beginning is not part of the password" in result.stderr
+            assert result.returncode == status, result.stderr
         client.execute_command("ACL", "DELUSER", "ops", target_nodes=node)

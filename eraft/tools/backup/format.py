@@ -173,13 +173,15 @@ def read(directory: Path) -> Manifest:
     """Return the manifest of a complete backup; Damaged if there is none."""
     path = directory / MANIFEST
     try:
-        text = text_files.as_utf8(path.read_bytes())
+        text = text_files.decoded(path.read_bytes(), str(path))
     except FileNotFoundError:
         why = f"has no {MANIFEST}: it is not a complete backup"
         raise Damaged(f"{directory} {why if directory.exists() else 'does not exist'}") from None
     except OSError as error:
         raise Damaged(f"{path}: {error.strerror}") from error
-    return parse(text, str(path))
+    except ConfigError as error:
+        raise Damaged(str(error)) from error
+    return parse(text.encode(), str(path))
 
 
 def parse(text: bytes, path: str) -> Manifest:

@@ -105,7 +105,7 @@ class Connection:
         self._answered = False
         if login.user:
             try:
-                self._log_in()
+                self.call("AUTH", login.user, login.password)
             except EraftError:
                 self.close()
                 raise
@@ -128,18 +128,6 @@ class Connection:
                 why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
                 why = _WRONG_DATES.get(error.verify_code, why)
             raise Unreachable(f"{self.where}: {why}") from error
-
-    def _log_in(self) -> None:
-        login = self._login
-        try:
-            self.call("AUTH", login.user, login.password)
-        except Refused:
-            # A password file with a byte order mark can be read with or without that mark.
-            other = login.other_password
-            if not other:
-                raise
-            self.call("AUTH", login.user, other)
-            login.keep(other)
 
     def __enter__(self) -> Self:
         return self

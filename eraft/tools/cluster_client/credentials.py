@@ -6,7 +6,6 @@ for long, such as the archiver, calls `renew` to pick up rotated files.
 
 from __future__ import annotations
 
-import logging
 import os
 import ssl
 from collections.abc import Callable
@@ -17,8 +16,6 @@ from eraft.errors import ConfigError
 from eraft.net.tls import TOOL_ALPN
 from eraft.tools.failures import restated
 from eraft.tools.files import password_files, text_files
-
-logger = logging.getLogger("eraft.credentials")
 
 
 @dataclass(slots=True)
@@ -78,30 +75,6 @@ class Credentials:
         self.from_file = password_files.read(file)
         self.password = self.from_file.text
 
-    @property
-    def other_password(self) -> bytes:
-        """The password to try if a node refuses `password`; b"" if there is no other.
-
-        A file that begins with a byte order mark gives two passwords: `from_file.text` without the
-        mark, and `from_file.earlier` with it. An earlier release took the mark as part of the
-        password, so the clusters that it has bootstrapped still expect the mark.
-        """
-        known = self.from_file
-        if known is None or not known.earlier:
-            return b""
-        return known.earlier if self.password == known.text else known.text
-
-    def keep(self, password: bytes) -> None:
-        """Use this password of the file from now on, as a node has accepted it."""
-        self.password = password
-        known = self.from_file
-        if known is not None and password == known.earlier:
-            logger.warning(
-                "%s: the cluster's password includes this file's byte order mark: clients must"
-                " send it too, until ACL SETUSER sets another password",
-                known.file,
-            )
-
 
 mine = Credentials()
 """The credentials of this process."""
@@ -120,19 +93,17 @@ def context(ca_file: str, cert: str, key: str) -> ssl.SSLContext | None:
     if not ca_file:
         return None
     given = [file for file in (ca_file, cert, key) if file]
-    marked = ""
-    for file in given:
-        with restated(OSError, ConfigError, file):
-            data = Path(file).read_bytes()
-        if text_files.as_utf8(data) != data:
-            marked = f"; save {file} as plain text, without a byte order mark"
     try:
         made = ssl.create_default_context(cafile=ca_file)
         if cert:
             made.load_cert_chain(cert, key or None)
     except OSError as error:
+        # OpenSSL names no file, so look for one that is missing or is no text.
+        for file in given:
+            with restated(OSError, ConfigError, file):
+                text_files.decoded(Path(file).read_bytes(), file)
         no_key = "; give --tls-key too" if cert and not key else ""
-        why = f"{getattr(error, 'reason', '') or error}{marked}{no_key}"
+        why = f"{getattr(error, 'reason', '') or error}{no_key}"
         raise ConfigError(f"cannot load the TLS files {', '.join(given)}: {why}") from error
     made.set_alpn_protocols([TOOL_ALPN])
     return made

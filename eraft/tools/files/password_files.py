@@ -21,20 +21,11 @@ class Password(NamedTuple):
 
     file: str
     text: bytes = b""
-    earlier: bytes = b""
-    """The first line with its byte order mark, if the file has one. Release 040397c read the
-    password so, and clusters that it has bootstrapped still have that password.
-    """
 
     @property
     def remark(self) -> str:
         """A hint that the password may not be the intended one, "" if nothing is suspicious."""
-        if self.earlier:
-            return f"{self.file}: the byte order mark at its beginning is not part of the password"
-        try:
-            text = self.text.decode()
-        except UnicodeDecodeError:
-            return f"{self.file}: the password is not valid UTF-8, which most clients need"
+        text = self.text.decode()
         if text != text.strip():
             what = "a space at the beginning or end"
         elif len(text) > 1 and text[0] + text[-1] in _QUOTES:
@@ -55,19 +46,14 @@ def read(file: str) -> Password:
         raise ConfigError(f"{file}: {error.strerror}") from error
     if exposed:
         stays_mine = os.geteuid() in (0, os.stat(file).st_uid)
-        own = "" if stays_mine else f"chown {_me()} {shlex.quote(file)}; "
+        own = "" if stays_mine else shlex.join(["chown", _me(), file]) + "; "
         raise ConfigError(
             f"{file}: others can read this password; run: {own}chmod 600 {shlex.quote(file)}"
         )
-    text = _first_line(text_files.as_utf8(data))
-    earlier = _first_line(data)
+    text = text_files.decoded(data, file).partition("\n")[0].removesuffix("\r")
     if not text:
         raise ConfigError(f"{file}: its first line must be the password, but is empty")
-    return Password(file, text, earlier if earlier != text else b"")
-
-
-def _first_line(data: bytes) -> bytes:
-    return data.partition(b"\n")[0].removesuffix(b"\r")
+    return Password(file, text.encode())
 
 
 def _is_exposed(file: str) -> bool:

@@ -1,11 +1,10 @@
-"""Byte order marks in text files, and shell expansion in paths."""
+"""The decoding of text files, and shell expansion in paths."""
 
 from __future__ import annotations
 
 import codecs
 import os
 import re
-from pathlib import Path
 from typing import Final
 
 from eraft.errors import ConfigError
@@ -16,6 +15,7 @@ _ENCODINGS: Final = (
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
+_SAVE: Final = "save the file with the encoding UTF-8"
 _VARIABLE: Final = re.compile(r"\$(\w+|\{[^}]*\})", re.ASCII)
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _WINDOWS = re.compile(r"[A-Za-z]:[\\/]")
@@ -35,22 +35,44 @@ def as_utf8(data: bytes) -> bytes:
     return data
 
 
+def decoded(data: bytes, file: str) -> str:
+    """Return a file's text, which is UTF-8 with or without a byte order mark; else ConfigError."""
+    try:
+        text = data.decode("utf-8-sig")
+    except UnicodeDecodeError as error:
+        # The error's own text would show a byte of the file, which may be a password.
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"{file}: line {line} is not UTF-8: {_SAVE}") from None
+    if "\0" in text:
+        raise ConfigError(f"{file}: the text has null characters, as UTF-16 has: {_SAVE}")
+    return text
+
+
 def path(text: str) -> str:
     """Return the path that a setting or flag means: ~ and $NAME count as in a shell.
 
-    Earlier versions took both literally. An existing path with the literal name is still used.
+    A node begins empty at a new path, so a text that probably means another path is refused.
     """
-    if os.path.lexists(text):
-        return text
+    found = os.path.expandvars(os.path.expanduser(text))
+    if found != text and os.path.lexists(text):
+        raise ConfigError(
+            f"{text} means {found}, but {os.path.abspath(text)} exists too: if that has your data,"
+            " move it to a path without ~ and $, and give that path. Otherwise remove it"
+        )
+    if not os.path.lexists(found):
+        _check_new(text, found)
+    return found
+
+
+def _check_new(text: str, found: str) -> None:
+    """Refuse a path that does not exist, and that a mistake has left unexpanded."""
     if _WINDOWS.match(text):
         raise ConfigError(f"{text}: this is a Windows path; in WSL, C:\\ is /mnt/c/")
     for variable in _VARIABLE.finditer(text):
         if variable[1].strip("{}") not in os.environ:
             raise ConfigError(f"{text}: the environment has no variable {variable[0]}")
-    found = os.path.expandvars(os.path.expanduser(text))
     if found == "~" or found.startswith("~/"):
         raise ConfigError(f"{text}: this user has no home directory")
-    return found
 
 
 def local(text: str) -> str:
@@ -64,24 +86,3 @@ def local(text: str) -> str:
             " a program such as `aws s3 cp` or `rclone`"
         )
     return path(text)
-
-
-def path_beside(text: str, file: str) -> str:
-    """Return the path that a setting in the settings file `file` means.
-
-    A relative path counts from the working directory. If it names nothing from there, but does name
-    something from the directory of `file`, it counts from that directory. An empty directory counts
-    as nothing.
-    """
-    found = path(text)
-    beside = os.path.join(os.path.dirname(os.path.abspath(file)), found)
-    return beside if _has_something(beside) and not _has_something(found) else found
-
-
-def _has_something(name: str) -> bool:
-    """Whether there is a file, or a directory that is not empty."""
-    entry = Path(name)
-    try:
-        return any(entry.iterdir()) if entry.is_dir() else entry.exists()
-    except OSError:  # this user may not look into it
-        return True

@@ -31,8 +31,20 @@ def variable(name: str) -> str:
 
 def text(name: str) -> str:
     """Return a setting in the environment, "" if it is not there."""
-    # An .env file may have Windows' line ends, and a byte order mark before its first name.
-    return os.environ.get(variable(name), os.environ.get(f"\ufeff{variable(name)}", "")).strip()
+    return os.environ.get(variable(name), "").strip()  # an .env file may have Windows' line ends
+
+
+def check_names(prefix: str = _PREFIX) -> None:
+    """Refuse a variable of this prefix whose name is not ASCII, as it would be overlooked.
+
+    That happens to the first variable of an .env file with a byte order mark.
+    """
+    for name in os.environ:
+        if prefix in name and not name.isascii():
+            raise ConfigError(
+                f"the name of the variable {name!a} has a byte order mark or another stray"
+                " character: save the file that sets it as UTF-8 without a mark"
+            )
 
 
 def read(settings: Mapping[str, Setting]) -> dict[str, Any]:
@@ -57,7 +69,7 @@ def misspelt(names: Collection[str]) -> Iterator[str]:
     A variable that names a setting of the whole cluster gets one too, as it has no effect.
     """
     known = [*map(variable, names)]
-    for given in sorted(os.environ.keys() - known - {f"\ufeff{it}" for it in known}):
+    for given in sorted(os.environ.keys() - known):
         if given.startswith(_PREFIX) and (advice := misplaced(given.removeprefix(_PREFIX))):
             yield f"the variable {given} is ignored, as it {advice}"
         elif near := difflib.get_close_matches(given.upper(), known, 1, _SIMILAR):

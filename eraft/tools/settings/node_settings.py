@@ -63,7 +63,7 @@ def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
 def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str, Any]:
     """Return the settings in a TOML file; ConfigError for unknown names and wrong types."""
     kinds = {name: it.kind for name, it in settings.items()}
-    values = toml_file.read(path, kinds)
+    values = toml_file.read(path)
     for name, value in values.items():
         if name not in kinds:
             if advice := misplaced(name):
@@ -75,8 +75,25 @@ def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str
             raise ConfigError(f"{path}: unknown key {name!r}{hint}; known keys: {', '.join(kinds)}")
         values[name] = _typed(path, name, value, kinds[name])
         if value and settings[name].is_path:
-            values[name] = text_files.path_beside(value, path)
+            values[name] = _path_in(path, name, value)
     return values
+
+
+def _path_in(file: str, name: str, text: str) -> str:
+    """Return the path that a setting in a file means. A relative one counts from that file.
+
+    A relative `data_dir` has to mean the same from the working directory. Earlier releases have put
+    the data there, and a node that looked elsewhere would begin empty.
+    """
+    given = text_files.path(text)
+    directory = os.path.dirname(os.path.abspath(file))
+    found = os.path.join(directory, given)
+    if name == "data_dir" and not os.path.isabs(given) and not os.path.samefile(directory, "."):
+        raise ConfigError(
+            f"{file}: data_dir is relative, and could mean {found} or {os.path.abspath(given)}:"
+            " write the absolute path of the directory that has the data"
+        )
+    return found
 
 
 def _typed(path: str, name: str, value: Any, kind: type) -> Any:

@@ -19,7 +19,26 @@ def test_a_missing_password_file_is_named_and_the_old_password_stays(tmp_path):
     assert login.password == b"old"
 
 
-def test_the_first_variable_of_a_file_may_have_a_byte_order_mark(monkeypatch):
-    monkeypatch.setenv("\ufeffERAFT_USER", "archiver\r")
+def test_a_variable_may_have_the_line_end_of_windows(monkeypatch):
+    monkeypatch.setenv("ERAFT_USER", "archiver\r")
     assert environment.text("user") == "archiver"
-    assert not [*environment.misspelt(["user"])]
+
+
+@pytest.mark.parametrize("name", ["ERAFT_PASSWORD_FILE", "ERAFT_DATA_DIR", "ERAFT_CONFIG"])
+def test_a_variable_with_a_byte_order_mark_stops_the_command(cli, monkeypatch, name):
+    monkeypatch.setenv(f"\ufeff{name}", "/etc/eraft/file")
+    result = cli("up")
+    assert result.status == 2
+    assert f"the variable '\\ufeff{name}' has a byte order mark" in result.err
+
+
+def test_the_variables_of_other_programs_may_have_any_name(monkeypatch):
+    monkeypatch.setenv("\ufeffDATABASE_URL", "text")
+    environment.check_names()
+
+
+def test_a_tls_file_that_is_not_utf_8_is_named(tmp_path):
+    file = tmp_path / "ca.crt"
+    file.write_text("-----BEGIN CERTIFICATE-----", "utf-16")
+    with pytest.raises(ConfigError, match=f"^{file}: line 1 is not UTF-8"):
+        Credentials().read_tls(str(file), "", "")

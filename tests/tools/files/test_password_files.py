@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from eraft.errors import ConfigError
-from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.files import password_files
 from tests.chaos.privileges import real
 
@@ -29,20 +28,11 @@ def write(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("end", ["", "\n", "\r\n", "\nand notes\n"])
 def test_the_first_line_is_the_password_however_it_is_saved(write, encoding, end):
-    mark = "\ufeff" if encoding == "utf-16-le" else ""
-    path = write(f"{mark}{SECRET}{end}".encode(encoding))
+    path = write(f"{SECRET}{end}".encode(encoding))
     assert password_files.read(str(path)).text == SECRET.encode()
-
-
-def test_what_released_versions_read_is_known(write):
-    """They bootstrapped clusters with it, in which only that lets users in."""
-    found = password_files.read(str(write(SECRET.encode("utf-8-sig") + b"\r\n")))
-    assert found.earlier == b"\xef\xbb\xbf" + SECRET.encode()
-    assert "byte order mark" in found.remark
-    assert password_files.read(str(write(SECRET.encode()))).earlier == b""
 
 
 @pytest.mark.parametrize(
@@ -62,8 +52,13 @@ def test_what_may_not_belong_to_a_password_stays_and_is_named(write, text, remar
     assert bool(found.remark) == bool(remark)
 
 
-def test_a_password_in_latin_1_is_named(write):
-    assert "not valid UTF-8" in password_files.read(str(write(SECRET.encode("latin-1")))).remark
+@pytest.mark.parametrize("encoding", ["latin-1", "utf-16", "utf-16-le"])
+def test_a_password_in_another_encoding_is_refused_and_not_shown(write, encoding):
+    path = write(SECRET.encode(encoding))
+    with pytest.raises(ConfigError) as raised:
+        password_files.read(str(path))
+    why = "line 1 is not UTF-8: save the file with the encoding UTF-8"
+    assert str(raised.value) == f"{path}: {why}"
 
 
 def test_a_file_without_a_password_is_refused(write):
@@ -155,11 +150,3 @@ def test_a_secret_that_a_container_has_mounted_is_read(secret):
     words = ["unshare", "--mount", "sh", "-c", steps]
     result = subprocess.run(words, capture_output=True, text=True, check=False)
     assert (result.stdout, result.stderr) == ("b'secret'\n", "")
-
-
-def test_the_other_reading_of_a_file_is_tried_in_both_directions():
-    """A machine may run while the bootstrap password of an earlier release is replaced."""
-    login = Credentials("default", b"new", from_file=password_files.Password("f", b"new", b"old"))
-    assert login.other_password == b"old"
-    login.keep(b"old")
-    assert login.other_password == b"new"

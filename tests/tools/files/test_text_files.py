@@ -10,25 +10,36 @@ from eraft.tools.files import text_files
 from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster
 
-ENCODINGS = ("utf-8-sig", "utf-16", "utf-32")
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_text_is_utf_8_with_or_without_a_mark(encoding):
+    assert text_files.decoded("clé = 1\r\n".encode(encoding), "f") == "clé = 1\r\n"
 
 
-@pytest.mark.parametrize("encoding", ENCODINGS)
-def test_text_with_a_byte_order_mark_is_read_in_its_encoding(encoding):
-    assert text_files.as_utf8("clé = 1\r\n".encode(encoding)) == "clé = 1\r\n".encode()
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        ("a\nclé".encode("latin-1"), "line 2 is not UTF-8"),
+        (b"\xef\xbb\xbfa\n\xff", "line 2 is not UTF-8"),
+        ("key".encode("utf-16"), "line 1 is not UTF-8"),
+        ("key".encode("utf-32"), "line 1 is not UTF-8"),
+        ("key".encode("utf-16-le"), "the text has null characters"),
+    ],
+)
+def test_other_text_is_refused_with_its_file_and_the_cause(data, cause):
+    with pytest.raises(ConfigError, match=f"^a.toml: {cause}.*: save the file with the encoding"):
+        text_files.decoded(data, "a.toml")
 
 
-def test_what_a_mark_does_not_fit_stays_as_it_is():
-    for data in (b"", b"plain", b"\xff\xfe\x00", b"\xef\xbb\xbf\xff"):
-        assert text_files.as_utf8(data) == data
-
-
-@pytest.mark.parametrize("encoding", ENCODINGS)
-def test_a_cluster_file_that_windows_has_saved_is_read(tmp_path, encoding):
+def test_a_cluster_file_that_windows_has_saved_is_read_or_named(tmp_path):
     cluster_file.write(tmp_path, Cluster("shop", [], [], []))
     path = tmp_path / cluster_file.FILE
-    path.write_bytes(path.read_text().replace("\n", "\r\n").encode(encoding))
+    text = path.read_text().replace("\n", "\r\n")
+    path.write_bytes(text.encode("utf-8-sig"))
     assert cluster_file.read(tmp_path).cluster_id == "shop"
+    path.write_bytes(text.encode("utf-16"))
+    with pytest.raises(ConfigError, match=f"^{path}: line 1 is not UTF-8"):
+        cluster_file.read(tmp_path)
 
 
 @pytest.fixture
@@ -53,9 +64,17 @@ def test_a_dollar_sign_in_the_value_of_a_variable_is_no_variable(home, monkeypat
     assert text_files.path("~/d") == text_files.path("${HOME}/d") == "/home/a$b/d"
 
 
-def test_what_earlier_versions_made_literally_is_still_used(home):
-    os.makedirs("~/d")
-    assert text_files.path("~/d") == "~/d"
+@pytest.mark.parametrize("text", ["~/d", "$HOME/d"])
+def test_no_node_begins_empty_beside_data_under_the_literal_name(home, text):
+    os.makedirs(text)
+    with pytest.raises(ConfigError) as raised:
+        text_files.path(text)
+    assert f"means {home}/d, but {home}/work/{text} exists too" in str(raised.value)
+
+
+def test_a_name_may_have_a_dollar_sign_that_begins_no_variable(home):
+    os.makedirs("a$NOTHING")
+    assert text_files.path("a$NOTHING") == "a$NOTHING"
 
 
 @pytest.mark.parametrize(
@@ -68,14 +87,3 @@ def test_what_earlier_versions_made_literally_is_still_used(home):
 def test_a_path_that_can_only_be_a_mistake_is_refused(home, text, complaint):
     with pytest.raises(ConfigError, match=complaint):
         text_files.path(text)
-
-
-def test_a_relative_path_in_a_file_is_found_from_everywhere(home):
-    settings = str(home / "eraft.toml")
-    assert text_files.path_beside("data", settings) == "data"
-    (home / "data").mkdir()
-    assert text_files.path_beside("data", settings) == "data"  # there is nothing in either
-    (home / "data" / "n1").touch()
-    assert text_files.path_beside("data", settings) == f"{home}/data"
-    os.makedirs("data/n1")  # as earlier versions made it
-    assert text_files.path_beside("data", settings) == "data"

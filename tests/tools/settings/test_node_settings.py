@@ -9,7 +9,9 @@ from eraft.tools.settings import node_settings
 
 
 @pytest.fixture
-def toml(tmp_path):
+def toml(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
     def write(text: str | bytes) -> str:
         path = tmp_path / "node.toml"
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
@@ -38,19 +40,30 @@ def test_settings_that_the_file_lacks_have_their_defaults(toml):
     assert options == NodeOptions("/d", client="127.0.0.1:7001", segment_size_bytes=4194304)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_that_windows_has_saved_is_read(toml, encoding):
-    path = toml('data_dir = "/d"\r\nmachine = "mü"\r\n'.encode(encoding))
+def test_a_file_that_windows_has_saved_is_read(toml):
+    path = toml('data_dir = "/d"\r\nmachine = "mü"\r\n'.encode("utf-8-sig"))
     assert node_settings.load(path, {}) == NodeOptions("/d", machine="mü")
 
 
 def test_paths_in_the_file_are_those_of_a_shell(toml, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", "/home/me")
     files = 'tls_cert = "m.crt"\ntls_key = "m.key"\ntls_ca = "$HOME/ca.crt"\n'
-    (tmp_path / "m.crt").touch()
+    monkeypatch.chdir("/")
     options = node_settings.load(toml(f'data_dir = "~/d"\n{files}'), {})
     assert (options.data_dir, options.tls_ca) == ("/home/me/d", "/home/me/ca.crt")
-    assert (options.tls_cert, options.tls_key) == (str(tmp_path / "m.crt"), "m.key")
+    assert (options.tls_cert, options.tls_key) == (f"{tmp_path}/m.crt", f"{tmp_path}/m.key")
+
+
+@pytest.mark.parametrize("existing", ["data/n1", "elsewhere/data/n1", "other"])
+def test_a_data_directory_with_two_meanings_is_refused(toml, tmp_path, monkeypatch, existing):
+    path = toml('data_dir = "data"')
+    for name in ("elsewhere", existing):
+        (tmp_path / name).mkdir(parents=True)
+    assert node_settings.load(path, {}).data_dir == f"{tmp_path}/data"
+    monkeypatch.chdir("elsewhere")
+    with pytest.raises(ConfigError) as raised:
+        node_settings.load(path, {})
+    assert f"{tmp_path}/data or {tmp_path}/elsewhere/data: write the absolute" in str(raised.value)
 
 
 @pytest.mark.parametrize("text", ['["m1=h", "m2=i"]', '{m1 = "h", m2 = "i"}', '"m1=h,m2=i"'])
@@ -91,18 +104,11 @@ def test_a_whole_number_is_accepted_for_a_float(toml):
         ("election_ticks = true", "election_ticks = True is not a whole number"),
         ('tick_s = "fast"', "tick_s = 'fast' is not a number"),
         ("client", "this is not TOML"),
-        ("data_dir = /srv/d", 'at line 1, column 12); write data_dir = "/srv/d"'),
+        ("data_dir = /srv/d", "this is not TOML: Invalid value (at line 1, column 12)"),
         ("machine: m1\ndata_dir = 'd'", "this is not TOML"),
-        ("data_dir: /srv/d", 'write data_dir = "/srv/d"'),
-        ("data_dir = “/srv/d”", 'write data_dir = "/srv/d"'),
-        ('data_dir = "/srv/\\d"', "write data_dir = '/srv/\\d'"),
-        ("skip_commands = [1:5:3]", 'write skip_commands = ["1:5:3"]'),
-        ("skip_commands = ['1:5:3', 1:6:1,]  # stuck", 'write skip_commands = ["1:5:3", "1:6:1"]'),
-        ("client = [::1]:6379", 'write client = "[::1]:6379"'),
-        ("insecure = True", "insecure has to be true or false, without quotes"),
-        ("connections = 64k", "connections has to be a whole number, without quotes and units"),
         ("[eraft]\ndata_dir = 'd'", "settings have no sections, so remove the line [eraft]"),
-        (b'client = "\xff"', "this is not TOML"),
+        (b'client = "\xff"', "line 1 is not UTF-8"),
+        ("data_dir = 'd'".encode("utf-16"), "line 1 is not UTF-8"),
         ("client = '127.0.0.1:1'", "data_dir is missing"),
         ("data_dir = 'd'\ncache_bytes = 512", "cache_bytes: 512 is less than 50331648"),
         ("data_dir = 'd'\ncommand_memory_bytes = 1", "1 is less than 1048576; 0 stands for"),

@@ -9,6 +9,7 @@ import re
 from typing import Final
 
 from eraft.errors import ConfigError
+from eraft.tools.settings import environment
 
 _STRAY: Final = r"""^[\s'"`\u2018-\u201e]|[\s'"`\u2018-\u201e]$|\s#|[\0-\x1f\u200b\ufeff]"""
 """Matches what a file of variables can leave in a value by mistake: see `_HAS_STRAY`."""
@@ -23,7 +24,7 @@ _FLAWS: Final = {
     r"^(?!s3://)([^/]*:|[sS]3//|.*://|[^/]*\.amazonaws\.com)": "names another kind of store",
 }
 _VARIABLE: Final = re.compile(
-    r"\ufeff?AWS_((SECRET_)?ACCESS_KEY|SESSION_TOKEN|ENDPOINT_URL|(DEFAULT_)?REGION|\w*FILE$)"
+    r"AWS_((SECRET_)?ACCESS_KEY|SESSION_TOKEN|ENDPOINT_URL|(DEFAULT_)?REGION|\w*FILE$)"
 )
 
 
@@ -40,6 +41,7 @@ def redacted(text: str) -> str:
 
 def check_variables() -> None:
     """Raise ConfigError if a variable of boto3 has kept the quotes or the line end of its file."""
+    environment.check_names("AWS_")
     for name, value in os.environ.items():
-        if _VARIABLE.match(name) and (re.search(_STRAY, name) or re.search(_STRAY, value)):
+        if _VARIABLE.match(name) and re.search(_STRAY, value):
             raise ConfigError(f"the variable {name!r} {_HAS_STRAY}: mend the file that sets it")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import shlex
 import shutil
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
@@ -20,7 +21,7 @@ import orjson
 
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError
-from eraft.storage.directory import read_cluster_id, read_pid
+from eraft.storage.directory import make_private, read_cluster_id, read_pid
 from eraft.tools.cluster_client import config_table, credentials
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.failures import CommandFailed, restated
@@ -149,9 +150,9 @@ def read(directory: Path) -> Cluster:
     """
     path = directory / FILE
     try:
-        values = orjson.loads(text_files.as_utf8(path.read_bytes()))
+        values = orjson.loads(text_files.decoded(path.read_bytes(), str(path)))
     except FileNotFoundError:
-        advice = f"`eraft cluster start --dir {directory}` creates a cluster"
+        advice = f"`eraft cluster start --dir {shlex.quote(str(directory))}` creates a cluster"
         if (directory / "identity.json").exists():
             advice = "it is a single node's directory: give that node's admin address as --node"
         raise ConfigError(f"{directory} has no {FILE}; {advice}") from None
@@ -235,11 +236,16 @@ def discard(directory: Path, cluster: Cluster) -> None:
 
 
 def write(directory: Path, cluster: Cluster) -> None:
-    """Write the current state atomically: a reader sees the old file or the new one."""
+    """Write the current state atomically: a reader sees the old file or the new one.
+
+    Each start of a node ends here, so this also makes the file and the nodes' logs private.
+    """
     for node in cluster.nodes:
         node.refresh()
+        make_private(node.log)
     data = orjson.dumps(asdict(cluster), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-    replace_file(directory / FILE, data)
+    make_private(str(directory / FILE))
+    replace_file(directory / FILE, data, 0o600)
 
 
 @contextlib.contextmanager
