@@ -9,6 +9,7 @@ other nodes tell the two cases apart. A replica counts as lost only if its node 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -168,7 +169,9 @@ def _shortcomings(node: Status, newest: Status) -> Iterator[tuple[str, str]]:
     elif why := node.get("inactive"):
         yield f"takes no part: {why}", sentence(next_step(why))
     elif is_leaderless and node["table_version"] < newest["table_version"]:
-        adopt = f"eraft meta adopt --from {newest['admin']} --node {node['admin']}"
+        adopt = shlex.join(
+            ["eraft", "meta", "adopt", "--from", newest["admin"], "--node", node["admin"]]
+        )
         todo = f"If all nodes that it knows were replaced: {adopt}"
         yield "knows no leader, and its config table is outdated", todo
     if gids := node.get("behind"):

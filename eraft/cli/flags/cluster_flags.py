@@ -48,7 +48,7 @@ def runnable(text: str, args: argparse.Namespace) -> str:
 def with_cluster(command: str, args: argparse.Namespace) -> str:
     """Return a command line with the flag by which this command has named the cluster, if any."""
     if args.node:
-        return f"{command} --node {args.node[0]}"
+        return f"{command} --node {shlex.quote(args.node[0])}"
     return f"{command} --dir {shlex.quote(args.dir)}" if args.dir else command
 
 
