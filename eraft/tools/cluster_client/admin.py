@@ -105,7 +105,7 @@ class Connection:
         self._answered = False
         if login.user:
             try:
-                self.call("AUTH", login.user, login.password)
+                self._log_in()
             except EraftError:
                 self.close()
                 raise
@@ -128,6 +128,9 @@ class Connection:
                 why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
                 why = _WRONG_DATES.get(error.verify_code, why)
             raise Unreachable(f"{self.where}: {why}") from error
+
+    def _log_in(self) -> None:
+        self.call("AUTH", self._login.user, self._login.password)
 
     def __enter__(self) -> Self:
         return self
