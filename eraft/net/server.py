@@ -37,6 +37,7 @@ from eraft.net.process.signals import STOP_SIGNALS
 from eraft.net.shell import Shell
 from eraft.net.ticker import Ticker
 from eraft.node.assembly import assemble
+from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.node import Node
 from eraft.node.options import CLIENT_PORTS, REGISTERED_PORTS, SENTINEL_PORTS, NodeOptions
 from eraft.node.thawing import thaw
@@ -68,6 +69,7 @@ class Server:
         self._watchdog: threading.Timer | None = None
         """Ends the process if the stop takes too long; None in the process of a program."""
         self.node: Node
+        self.watch: Watch
         self.shell: Shell
         self.links: PeerLinks
         self.disk_work: DiskWork
@@ -115,8 +117,9 @@ class Server:
             until_disk_work.pop_all()
         undo.push_async_callback(self._abandon)
         ticker = Ticker(shell, clock, traffic, self.disk_work, self.listeners, certificates)
+        self.watch = ticker.watch
         limit = self._client_limit
-        self.ports = NodePorts(shell, traffic, self.links, ticker.watch, certificates, limit)
+        self.ports = NodePorts(shell, traffic, self.links, self.watch, certificates, limit)
         self.listeners.start(self.ports.accepts, of_clients=False)
         if admits_clients:
             self.admit_clients()

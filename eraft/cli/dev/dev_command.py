@@ -21,10 +21,11 @@ from eraft.tools.supervisor.machines.up_settings import PORT
 TEXT = """
 Runs one node in the foreground, in standalone mode. Any Redis client on this machine can
 use it like a single Redis. The port opens once the node is ready. Ctrl-C or SIGTERM stops
-the node and deletes its data, unless you give --dir, --appendonly yes or --save.
+the node and deletes its data, unless you give --dir, --appendonly yes, --save or a redis.conf.
+With a redis.conf, the node keeps its data whenever Redis would.
 
-You can pass a redis.conf and the flags of redis-server, such as --requirepass, --bind,
---unixsocket and --loglevel. If eraft ignores a directive, it prints why. If it refuses
+You can also pass the flags of redis-server, such as --requirepass, --bind, --unixsocket
+and --loglevel. If eraft ignores a directive, it prints why. If it refuses
 one, it tells you what to use instead. If --dir contains a dump.rdb or an append-only file,
 the node loads it once and never changes it. See docs/start/development.md for details.
 

@@ -16,7 +16,6 @@ from eraft.cli.flags import setting_flags
 from eraft.errors import ConfigError
 from eraft.net.ports.exposure import check_exposed, is_exposed
 from eraft.node.options import NodeOptions
-from eraft.storage.directory import is_formatted
 from eraft.tools.dev import conf_file, configured_users, data_directory, image, process_setup
 from eraft.tools.dev.directives import COMMAND_LINE, Directive, Report
 from eraft.tools.dev.endpoints import Endpoints
@@ -34,6 +33,7 @@ WITHOUT: Final = {
 }
 """The node settings that `eraft dev` does not take, each with the advice for its error message."""
 
+_ON_SIGNALS: Final = ("shutdown-on-sigint", "shutdown-on-sigterm")
 _DEFAULTS: Final[dict[str, Any]] = {
     **dict.fromkeys(("client", "peer", "admin"), ANY_PORT),
     # A single voter has no leader to wait for.
@@ -69,7 +69,10 @@ def make(args: argparse.Namespace) -> StartPlan:
     if args.as_redis and not os.path.isdir(settings.get("dir", ".")):
         report.refuse(settings.last["dir"], f"{settings.get('dir')} is not a directory: create it")
     report.check()  # raises the refusals, before any directory is chosen
-    data_dir = _data_dir(settings, report, as_redis=args.as_redis)
+    # A file was written for Redis, so all that it leaves out has Redis's defaults for persistence.
+    has_conf = args.file is not None or any(it.name == "include" for it in args.foreign)
+    saves_by_default = args.as_redis or has_conf
+    data_dir = _data_dir(settings, as_redis=args.as_redis, saves_by_default=saves_by_default)
     options = _options(data_dir, settings, own, args)
     return StartPlan(
         settings,
@@ -78,7 +81,7 @@ def make(args: argparse.Namespace) -> StartPlan:
         # If only a Unix socket is open, an admin port would be a way around its permissions.
         has_admin=bool(endpoints.hosts or own.get("client_tls") or own.get("admin")),
         users=users,
-        redis_directory=settings.get("dir", ".") if data_dir or args.as_redis else "",
+        redis_directory=settings.get("dir", ".") if data_dir or saves_by_default else "",
         has_file=args.file not in (None, conf_file.STDIN),
         log_level=settings.get("loglevel", "notice" if args.as_redis else "warning"),
         is_daemon=is_daemon,
@@ -112,12 +115,18 @@ def _endpoints(
     return Endpoints(tuple(hosts), port, path, mode, settings.get("unixsocketgroup"))
 
 
-def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str:
+def _persists(settings: RedisSettings, *, saves_by_default: bool) -> bool:
+    """Return whether a Redis with these settings would have its data after a restart."""
+    has_schedule = bool(settings.get("save")) if "save" in settings.last else saves_by_default
+    on_signals = (settings.get(it).lower().split() for it in _ON_SIGNALS)
+    saves_at_end = any("save" in it for it in on_signals)
+    return has_schedule or saves_at_end or settings.get("appendonly") == "yes"
+
+
+def _data_dir(settings: RedisSettings, *, as_redis: bool, saves_by_default: bool) -> str:
     """Return the directory of the node, "" for a temporary one."""
     directory = settings.get("dir")
-    # Redis saves by default, so the aliases keep their data unless `save` is empty.
-    saves = settings.get("save", "by default" if as_redis else "")
-    if saves or settings.get("appendonly") == "yes" or (directory and not as_redis):
+    if _persists(settings, saves_by_default=saves_by_default) or (directory and not as_redis):
         path = data_directory.choose(
             directory or ".",
             may_fill=bool(directory) and not as_redis,
@@ -125,9 +134,6 @@ def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str
         )
         data_directory.check_writable(path)
         return path
-    unused = os.path.join(directory, data_directory.SUBDIRECTORY)
-    if as_redis and is_formatted(unused):
-        report.remark("save", f"WARNING: {unused} is not loaded, because persistence is off")
     return ""
 
 

@@ -6,6 +6,7 @@ so that the user sees all of them at once.
 
 from __future__ import annotations
 
+import codecs
 import glob
 import os
 from collections.abc import Iterable, Iterator
@@ -14,7 +15,6 @@ from typing import Final
 from eraft import limits
 from eraft._impl import inline_commands
 from eraft.tools.dev.directives import COMMAND_LINE, Directive, Report, directive_of
-from eraft.tools.files import text_files
 
 STDIN: Final = "-"
 _FILE_BYTES: Final = 16 * limits.MIB
@@ -50,9 +50,13 @@ def lines_of(path: str, where: str, report: Report) -> Iterator[tuple[str, bytes
         why = getattr(error, "strerror", error)
         report.refuse_at(where, f"{name}: {why}: name a file that this user can read")
         return
-    text = text_files.as_utf8(data)
-    if len(data) > _FILE_BYTES or b"\0" in text:
-        report.refuse_at(where, f"{name} is not a text file: save it as UTF-8")
+    if len(data) > _FILE_BYTES:
+        report.refuse_at(where, f"{name} is too large for a text file of settings")
+        return
+    # As in Redis, a password or a path is bytes in any encoding, so the text is not decoded.
+    text = data.removeprefix(codecs.BOM_UTF8)
+    if b"\0" in text:
+        report.refuse_at(where, f"{name} has null characters, as UTF-16 has: save it as UTF-8")
         return
     for number, line in enumerate(map(bytes.strip, text.splitlines()), 1):
         if line and not line.startswith(b"#"):

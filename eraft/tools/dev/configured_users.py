@@ -24,7 +24,10 @@ def only_default(password: bytes) -> Users:
 
 
 def read(settings: RedisSettings, report: Report) -> Users | None:
-    """Return all users, None if the settings say nothing about users."""
+    """Return all users, None if the settings say nothing about users.
+
+    `default` is missing if they say nothing about that user, which then keeps its stored rules.
+    """
     required = settings.last.get("requirepass")
     file = settings.path("aclfile")
     if not (required or file or settings.users):
@@ -48,7 +51,8 @@ class ConfiguredAclFile:
         users = read(self.settings, report)
         report.check("the aclfile is wrong:")
         assert users is not None, "the settings name a file"
-        return users
+        # As in Redis, ACL LOAD resets a `default` that the file leaves out.
+        return {**only_default(b""), **users}
 
     def save(self, lines: Sequence[bytes]) -> None:
         path = self.settings.path("aclfile")
@@ -62,7 +66,7 @@ class ConfiguredAclFile:
 
 
 def _with_default(settings: RedisSettings, lines: Iterable[Directive], report: Report) -> Users:
-    """Return the users of these lines, and `default` with `requirepass` unless it is among them."""
+    """Return the users of these lines, and the `default` of a `requirepass` unless they have it."""
     required = settings.last.get("requirepass")
     password = required.values[0] if required else b""
     # This rule is put before the rules of each user.
@@ -72,7 +76,7 @@ def _with_default(settings: RedisSettings, lines: Iterable[Directive], report: R
         report.refuse(
             required, "the rules of `user default` do not include this password: remove one"
         )
-    return {**only_default(password), **declared}
+    return {**only_default(password), **declared} if required else declared
 
 
 def _lines(path: str, named_by: Directive, report: Report) -> Iterator[Directive]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
@@ -45,10 +46,11 @@ def check_writable(path: str) -> None:
 def _unusable(path: str, why: str) -> ConfigError:
     way_out = "give another --dir"
     if os.path.isdir(path) and (owner := os.stat(path)).st_uid != os.getuid():
+        chown = shlex.join(["chown", "-R", str(os.getuid()), path])
         way_out = (
             f"it belongs to uid {owner.st_uid}, but eraft runs as uid {os.getuid()}. Run as its"
             f' owner (in Compose, `user: "{owner.st_uid}:{owner.st_gid}"`), or change its owner'
-            f" with `chown -R {os.getuid()} {path}`"
+            f" with `{chown}`"
         )
     elif os.path.isdir(path):
         way_out += ", or in a container mount a volume there"

@@ -16,10 +16,11 @@ import uvloop
 
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
-from eraft.metaserver import operations
+from eraft.metaserver import database_sizes, operations
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Join, Mode, Open, ReadUsers
+from eraft.metaserver.users import DEFAULT
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
 from eraft.node.commands.persistence import Users, changes_to
@@ -90,10 +91,31 @@ async def _work(server: Server, work: Work) -> None:
 
 
 async def set_users(server: Server, users: Users) -> None:
-    """Make these the only users."""
-    for operation in changes_to(users, server.node.authenticator.copy.users):
+    """Make these the only users. If `default` is not among them, it stays as it is."""
+    stored = server.node.authenticator.copy.users
+    replaced = {name: it for name, it in stored.items() if name != DEFAULT or name in users}
+    for operation in changes_to(users, replaced):
         await _request(server, operation)
     await _read_users(server)
+
+
+async def check_sizes(server: Server, changed: dict[bytes, bytes]) -> None:
+    """Raise ConfigError if settings would let a database that has a job queue evict keys."""
+    before = database_sizes.declared(server.node.authenticator.copy.database_sizes)
+    after = database_sizes.declared(changed.get(b"database-sizes", b"").decode())
+    unchanged = {(at, it.policy) for at, it in before.items()}
+    caches = {
+        at for at, it in after.items() if it.policy.evicts and (at, it.policy) not in unchanged
+    }
+    if not caches:
+        return
+    # A node that has just started does not know its queues yet.
+    await _until(lambda: not server.watch.queues.searching())
+    if found := caches & server.node.observers.queue_databases():
+        raise ConfigError(
+            f"database-sizes: database {min(found)} has a job queue, and a cache loses keys: give"
+            " that database the policy noeviction, and the cache a database of its own"
+        )
 
 
 async def change_settings(server: Server, changed: dict[bytes, bytes]) -> None:

@@ -129,7 +129,7 @@ def _waivers(settings: RedisSettings) -> list[Waiver]:
     """Return the flags with which the import accepts each file that Redis would start with."""
     # With these settings Redis refuses a truncated file, so --allow-partial is left out.
     is_strict = settings.get("appendonly") == "yes" and settings.get("aof-load-truncated") == "no"
-    return [Waiver.STALE] if is_strict else [*Waiver]
+    return [Waiver.STALE] if is_strict else [Waiver.STALE, Waiver.PARTIAL]
 
 
 @contextmanager

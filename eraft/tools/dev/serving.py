@@ -21,7 +21,15 @@ from eraft.net.server import Server
 from eraft.node.commands.persistence import Persistence
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import is_formatted
-from eraft.tools.dev import dev_node, endpoints, image, process_setup, redis_data, temporary_data
+from eraft.tools.dev import (
+    data_directory,
+    dev_node,
+    endpoints,
+    image,
+    process_setup,
+    redis_data,
+    temporary_data,
+)
 from eraft.tools.dev.configured_users import ConfiguredAclFile
 from eraft.tools.dev.endpoints import Sockets
 from eraft.tools.dev.plan import ANY_PORT, StartPlan
@@ -61,15 +69,21 @@ class Start:
             sockets = Sockets(tcp, stack.enter_context(endpoints.bound_unix(plan.endpoints)))
             options = self._options(sockets, stack)
             self._load_redis_data(options)
+            serve = partial(self._serve, sockets, stack, has_data=is_formatted(options.data_dir))
             with interruptible():  # an event loop leaves the signals at their defaults
-                return dev_node.run(options, lambda it: self._serve(it, sockets, stack))
+                return dev_node.run(options, serve)
 
     def _load_redis_data(self, options: NodeOptions) -> None:
         directory = self.plan.redis_directory
         if not directory or directory == options.data_dir:
             return
+        kept = data_directory.choose(directory, may_fill=False, other_files=())
         if is_formatted(options.data_dir):
             redis_data.warn_of_newer(directory, self.plan.settings, options.data_dir)
+        # A Redis that saves nothing still starts with the data that it has saved before.
+        elif not self.plan.options.data_dir and is_formatted(kept):
+            temporary_data.copy(kept, options.data_dir)
+            say(f"starting from a copy of {kept}, which stays as it is: persistence is off")
         elif source := redis_data.find(directory, self.plan.settings):
             redis_data.load(source, self.plan.settings, options)
 
@@ -114,11 +128,15 @@ class Start:
         kept = temporary_data.keep(path, self.plan.settings.get("dir", "."))
         logger.warning("the data stays in %s: a start with --appendonly yes finds it", kept)
 
-    async def _serve(self, server: Server, sockets: Sockets, stack: ExitStack) -> None:
+    async def _serve(
+        self, sockets: Sockets, stack: ExitStack, server: Server, *, has_data: bool
+    ) -> None:
         plan = self.plan
         self._describe_persistence(server)
         if plan.users is not None:
             await dev_node.set_users(server, plan.users)
+        if has_data:
+            await dev_node.check_sizes(server, plan.settings.live)
         await dev_node.change_settings(server, plan.settings.live | self._shown_log_level())
         # The pid file is written late, so that a start which finds the data directory in use leaves
         # the running node's file alone.
@@ -165,8 +183,8 @@ class Start:
         else:
             print(self._text(urls, admin), flush=True)
         default = server.node.authenticator.copy.users[DEFAULT]
-        if plan.users is None and not default.any_password:
-            say('`default` still has its stored password; --requirepass "" removes all users')
+        if DEFAULT not in (plan.users or {}) and not default.any_password:
+            say('`default` still has its stored password; --requirepass "" removes it')
         if plan.is_supervised:
             process_setup.notify_systemd()
         if self.daemon:
@@ -174,7 +192,7 @@ class Start:
 
     def _text(self, urls: list[str], admin: str) -> str:
         path = self.plan.options.data_dir
-        hint = 'see --save ""' if self.as_redis else "see --dir"
+        hint = 'see --save ""' if self.plan.redis_directory else "see --dir"
         data = f"the data stays in {path}" if path else f"the data is temporary ({hint})"
         stop = f"`kill {os.getpid()}`" if self.daemon else "Ctrl-C"
         lines = [f"eraft serves {' and '.join(urls)}" + (admin and f", admin {admin}")]

@@ -5,11 +5,13 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import shutil
 from contextlib import ExitStack, suppress
 from tempfile import TemporaryDirectory
 from typing import Final
 
 from eraft.errors import ConfigError
+from eraft.storage.directory import open_directory
 from eraft.storage.log_files import sync_directory
 from eraft.tools.dev.data_directory import SUBDIRECTORY
 
@@ -31,6 +33,15 @@ def make(stack: ExitStack, within: str | None) -> str:
 
 def _below(stack: ExitStack, parent: TemporaryDirectory[str]) -> str:
     return os.path.abspath(os.path.join(stack.enter_context(parent), SUBDIRECTORY))
+
+
+def copy(kept: str, path: str) -> None:
+    """Copy the data of an earlier start. Its lock ensures that no node writes to it meanwhile."""
+    with open_directory(kept):
+        try:
+            shutil.copytree(kept, path)
+        except OSError as error:
+            raise ConfigError(f"{kept} cannot be copied to {path}: {error}") from error
 
 
 def keep(path: str, directory: str) -> str:

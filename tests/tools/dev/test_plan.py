@@ -1,6 +1,7 @@
 """What a redis.conf and the flags of redis-server mean for a start, before any effect."""
 
 import codecs
+import os
 import shlex
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 from eraft.cli.dev import planning
 from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
-from eraft.tools.dev import directive_table, image, plan
+from eraft.tools.dev import configured_users, directive_table, image, plan
 from tests.shardkv.commands.redis_server import program_of, redis_server
 
 CONF = 'port 7000\n# it\'s a comment\nrequirepass "a b"\nappendonly yes\nproto-max-bulk-len 2mb\n'
@@ -49,7 +50,7 @@ def test_abbreviations_and_other_forms_of_flags_work(line: str) -> None:
     "data",
     [
         codecs.BOM_UTF8 + CONF.encode(),
-        CONF.replace("\n", "\r\n").encode("utf-16"),
+        CONF.replace("\n", "\r\n").encode(),
         CONF.upper().replace("A B", "a b").encode(),
     ],
 )
@@ -60,6 +61,47 @@ def test_a_file_from_windows_means_the_same(data: bytes) -> None:
     for name in ("options", "endpoints", "users", "remarks"):
         assert getattr(clean, name) == getattr(other, name)
     assert (clean.endpoints.port, clean.options.value_size_bytes) == (7000, 2 * 1024 * 1024)
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("flag", ["", "--include", "--aclfile"])
+def test_a_file_in_another_encoding_is_named_with_the_cause(flag: str, encoding: str) -> None:
+    Path("other.conf").write_text(CONF, encoding)
+    assert "other.conf has null characters, as UTF-16 has" in refusal(f"dev {flag} other.conf")
+
+
+def test_a_password_in_a_file_may_have_any_bytes() -> None:
+    Path("redis.conf").write_bytes(codecs.BOM_UTF8 + b"requirepass \xe4\xff\n")
+    assert planned("dev redis.conf").users == configured_users.only_default(b"\xe4\xff")
+
+
+@pytest.mark.parametrize(
+    ("text", "words", "is_kept"),
+    [
+        ("", "redis.conf", True),
+        ("", "--include redis.conf", True),
+        ("appendonly no", "redis.conf", True),
+        ("", "redis.conf --save ''", False),
+        ('save ""', "redis.conf", False),
+        ('save ""', "redis.conf --appendonly yes", True),
+        ('save ""\nshutdown-on-sigterm save now', "redis.conf", True),
+        ('save ""\nshutdown-on-sigterm nosave', "redis.conf", False),
+        ("include off.conf", "redis.conf", False),
+        ("include off.conf\nsave 60 1", "redis.conf", True),
+    ],
+)
+def test_a_file_keeps_the_data_that_redis_keeps_with_it(text, words, is_kept) -> None:
+    Path("redis.conf").write_text(text)
+    Path("off.conf").write_text('save ""')
+    made = planned(f"dev {words}")
+    assert (made.options.data_dir, made.redis_directory) == ("./eraft-data" * is_kept, ".")
+
+
+def test_a_suggested_command_is_quoted_for_the_shell(monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("my data").mkdir()
+    monkeypatch.setattr(os, "getuid", lambda: 54321)
+    monkeypatch.setattr(os, "access", lambda *_: False)
+    assert f"`chown -R 54321 '{Path.cwd()}/my data'`" in refusal("dev --dir 'my data'")
 
 
 def test_later_settings_override_earlier_ones_through_includes() -> None:

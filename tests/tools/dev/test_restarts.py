@@ -5,10 +5,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from redis import Redis, ResponseError
+from redis import AuthenticationError, Redis, ResponseError
 
 from eraft.errors import ConfigError
 from eraft.tools.dev import temporary_data
+from tests.cli.local import eraft
 from tests.tools.dev.running import serving
 
 DEV = ("dev", "--port", 0)
@@ -41,6 +42,41 @@ def test_sizes_stay_with_the_data_until_a_start_gives_others(tmp_path: Path) -> 
         with serving(tmp_path, *DEV, "--dir", "data", *flags) as node:
             policies.append(Redis.from_url(f"{node.url}/1").info()["maxmemory_policy"])
     assert policies == ["allkeys-lru"] * 3 + ["volatile-lru", "noeviction"]
+
+
+@pytest.mark.slow
+def test_a_redis_conf_keeps_the_data_and_a_start_that_saves_nothing_gets_a_copy(tmp_path) -> None:
+    (tmp_path / "redis.conf").write_text("bind 127.0.0.1\n")
+    lengths = []
+    for flags in ((), ("--save", ""), ()):
+        with serving(tmp_path, *DEV, "redis.conf", *flags) as node, Redis.from_url(node.url) as it:
+            lengths.append(it.rpush("jobs", "job"))
+    assert lengths == [1, 2, 2]
+
+
+@pytest.mark.ci
+def test_a_start_that_declares_only_other_users_keeps_the_password_of_default(tmp_path) -> None:
+    with serving(tmp_path, *DEV, "--dir", "data", "--requirepass", "secret"):
+        pass
+    with serving(tmp_path, *DEV, "--dir", "data", "--user", "bob", "on", ">b") as node:
+        with pytest.raises(AuthenticationError):
+            Redis.from_url(node.url).ping()
+        assert Redis.from_url(node.url, password="secret").acl_users() == ["bob", "default"]
+    with serving(tmp_path, *DEV, "--dir", "data", "--requirepass", "") as node:
+        assert Redis.from_url(node.url).ping()
+
+
+@pytest.mark.ci
+def test_a_start_makes_no_cache_of_a_database_with_jobs(tmp_path: Path) -> None:
+    words = (*DEV, "--dir", tmp_path / "data", "--database-sizes")
+    with serving(tmp_path, *words, "") as node:
+        Redis.from_url(node.url).sadd("queues", "default")
+        Redis.from_url(node.url).lpush("queue:default", '{"class":"Mail","jid":"1"}')
+        Redis.from_url(f"{node.url}/1").set("page", "text")
+    refused = eraft(*words, "0=16mb:allkeys")
+    assert (refused.returncode, "database 0 has a job queue" in refused.stderr) == (2, True)
+    with serving(tmp_path, *words, "0=16mb 1=16mb:allkeys") as node:
+        assert Redis.from_url(f"{node.url}/1").info()["maxmemory_policy"] == "allkeys-lru"
 
 
 def test_temporary_data_replaces_no_other(tmp_path: Path) -> None:
