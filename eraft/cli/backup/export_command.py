@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import io
 import sys
 from functools import partial
 from pathlib import Path
@@ -12,7 +13,7 @@ from eraft.cli.arguments import Commands, add_command, add_count, add_switch, ad
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError
 from eraft.quoting import counted
-from eraft.tools.backup.export import OLDEST, export_commands, export_rdb, libraries_of
+from eraft.tools.backup.export import OLDEST, export_commands, export_rdb, is_export, libraries_of
 from eraft.tools.backup.rdb_writer import DIALECTS
 from eraft.tools.cluster_client.nodes import mode_of
 from eraft.tools.failures import interruptible, restated
@@ -30,8 +31,9 @@ need Redis 7.4.
 With --rdb, the command writes a dump.rdb instead. Valkey and Redis 7.0 or later load this
 file when they start.
 
-The export holds a point-in-time snapshot of each group. It replaces an existing file only
-once it is complete.
+The export holds a point-in-time snapshot of each group. It replaces an earlier export only
+once it is complete. It refuses to overwrite any other file, such as Redis's own dump.rdb,
+unless you give --replace.
 """
 EXAMPLES = """
   eraft export --rdb dump.rdb --node 10.0.0.1:26379
@@ -55,7 +57,21 @@ def add_parser(commands: Commands) -> None:
     )
     add_count(parser, "--bytes-per-s", "read at most N bytes per second", default=0)
     add_switch(parser, "--without-functions", "export only the keys")
+    add_switch(parser, "--replace", "overwrite FILE even if it is not an earlier export")
     add_nodes(parser)
+
+
+def _refuse_other_file(path: Path) -> None:
+    """Raise ConfigError for a file that may be the only copy of other data."""
+    with restated(OSError, ConfigError, str(path)):
+        if not path.is_file():
+            return
+        with path.open("rb") as file:
+            head = file.read(io.DEFAULT_BUFFER_SIZE)
+    if head and not is_export(head):
+        raise ConfigError(
+            f"{path} exists, and is not an export of eraft: name another file, or add --replace"
+        )
 
 
 def run(args: argparse.Namespace) -> int:
@@ -63,13 +79,15 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError("--for needs --rdb")
     if args.file.endswith(".rdb") and not args.rdb:
         print(f"eraft: {args.file} will not be an RDB file: add --rdb", file=sys.stderr)
+    to_stdout = output.is_stdout(args.file)
+    if not (to_stdout or args.replace):
+        _refuse_other_file(Path(args.file))
     nodes = all_nodes(args)
     # The bar counts the bytes, and so it also enforces the rate limit. The default of 0 means none.
     bar = ProgressBar("export", bytes_per_s=args.bytes_per_s)
     mode = mode_of(nodes)
     libraries = [] if args.without_functions else libraries_of(nodes)
     export = partial(export_rdb, args.dialect) if args.rdb else export_commands
-    to_stdout = output.is_stdout(args.file)
     if to_stdout:
         try:
             # With PYTHONUNBUFFERED, sys.stdout.buffer would write only a part of large data.

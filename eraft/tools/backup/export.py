@@ -22,6 +22,15 @@ from eraft.tools.terminal.progress_bar import ProgressBar
 
 OLDEST = "7.0"
 """The version of Redis for which an RDB file is written, unless --for names another one."""
+_RDB_FIELD = b"\xfa"
+"""The opcode that follows the header in each dump of a server, and in no export."""
+
+
+def is_export(head: bytes) -> bool:
+    """Return whether a file that begins with these bytes was written by `eraft export`."""
+    rests = (head.removeprefix(it.header) for it in DIALECTS.values() if head.startswith(it.header))
+    is_rdb = any(not it.startswith(_RDB_FIELD) for it in rests)
+    return is_rdb or head.startswith(command_reader.BEGIN_MARK)
 
 
 def libraries_of(nodes: Nodes) -> list[bytes]:
