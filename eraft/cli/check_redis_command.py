@@ -10,6 +10,7 @@ from typing import Any, Final
 import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json, add_value, seconds
+from eraft.cli.flags import source_flags
 from eraft.diagnosis.advice import duration
 from eraft.quoting import counted, escaped
 from eraft.tools.importer import source
@@ -34,7 +35,7 @@ The URL takes the same options as that of `eraft import`.
 """
 EXAMPLES = """
   eraft check-redis redis://10.0.9.9:6379
-  eraft check-redis rediss://admin:secret@redis.internal:6380 --seconds 60 --json
+  eraft check-redis rediss://admin@redis.internal:6380 --source-password-file ./secret --json
 """
 _TITLES: Final = {
     Level.FAILS: "Will not work",
@@ -54,11 +55,12 @@ def add_parser(commands: Commands) -> None:
     )
     summary = "scan keys for at most this many seconds (default %(default)s)"
     add_value(parser, "--seconds", "S", seconds, summary, default=10.0)
+    source_flags.add_flags(parser)
     add_json(parser)
 
 
 def run(args: argparse.Namespace) -> int:
-    server = source.parse(args.source)
+    server = source.parse(args.source, args.source_password_file)
     bar = ProgressBar("check")
     # The survey reports the share of its work that is done, which `progress_line.bar` draws.
     facts = survey.take(
@@ -66,7 +68,7 @@ def run(args: argparse.Namespace) -> int:
     )
     progress_line.clear()
     report = _report(facts)
-    url = shlex.quote(server.url)  # without its password
+    url = shlex.join(source_flags.words(args, server))
     print(orjson.dumps(report).decode() if args.json else "\n".join(describe(report, url)))
     return 0 if report["works"] else 1
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from eraft.cli.arguments import Commands, add_command, add_switch, whole
+from eraft.cli.flags import source_flags
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError
 from eraft.quoting import counted
@@ -30,6 +31,7 @@ from eraft.tools.importer.follow import takeover
 from eraft.tools.importer.follow.live_import import LiveImport
 from eraft.tools.importer.follow.spool import Spool
 from eraft.tools.importer.left_behind import ReportFile
+from eraft.tools.importer.occupancy import Existing
 from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.importer.source import Server
 from eraft.tools.importer.target import Target
@@ -39,7 +41,8 @@ TEXT = """
 Imports keys, their TTLs, and functions from one of these sources:
 
 - A running Redis, Valkey or Redis Cluster, as redis://[user:password@]host:port[/database],
-  rediss:// for TLS, or unix:///path. Stop its writers first, unless you give --follow.
+  rediss:// for TLS, or unix:///path. Stop its writers first, unless you give --follow. The
+  command reads the source twice, and fails if it has changed.
 - A dump.rdb of Redis 6 to 8 or Valkey. The command checks it before it loads any key.
 - An append-only file. Name its directory, its manifest, or the single file before Redis 7.
 - Redis's data directory. The command takes the newer of its dump and its append-only file.
@@ -58,9 +61,13 @@ the command with --cut-over in a second terminal, and start the application on e
 cut-over names the workers and producers that are still connected, and waits for them. If
 --follow exits before the cut-over, run it again, and it resumes.
 
+The command refuses to import into a database that has keys. With --replace, it first deletes
+all keys of that database. With --merge, it keeps them all, and adds the source's other keys.
+If the two have different values for a key, it lists that key, and exits with status 1. To
+continue an interrupted import, run the same command again; after a pipe, add --merge.
+
 Standalone mode accepts databases 0 to 15, and cluster mode only database 0. --follow and
-append-only files need standalone mode and empty databases. Any other import overwrites keys
-with the same name and keeps the rest, so you can repeat it.
+append-only files need standalone mode, and cannot be merged.
 
 eraft cannot import other databases, module types, or values beyond its limits. The command
 lists such keys in a report, and exits with status 1. `eraft check-redis` finds them in advance.
@@ -72,6 +79,7 @@ EXAMPLES = """
   eraft import 'rediss://redis.internal:6380?ssl_ca_certs=ca.crt' --node 10.0.0.1:26379
   eraft import /var/lib/redis/appendonlydir --node 127.0.0.1:26379      into `eraft dev`
   eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
+  eraft import master-2.rdb --merge --node 10.0.0.1:26379
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
 """
 Accounts = dict[bytes, list[bytes]]
@@ -79,8 +87,14 @@ Accounts = dict[bytes, list[bytes]]
 _WAIVERS: Final = {
     Waiver.PARTIAL: "import the source even if it is only a part of the data",
     Waiver.STALE: "import the source even if it may lack the last writes",
+    Waiver.INEXACT: "accept the copy of a server even if the server changes meanwhile",
 }
-_OF_SERVERS: Final = ("follow", "cut_over", "users")
+_EXISTING: Final = {
+    Existing.MERGE: "keep the cluster's keys, and add those of the source that it lacks",
+    Existing.REPLACE: "first delete all keys of the databases that get keys, and replace function"
+    " libraries of the same names",
+}
+_OF_SERVERS: Final = ("follow", "cut_over", "users", "source_password_file")
 """The flags that need a running server as the source."""
 
 
@@ -90,6 +104,7 @@ def add_parser(commands: Commands) -> None:
     parser.usage = (
         "eraft import [-h] (FILE | - | redis://HOST:PORT) (--node HOST:ADMINPORT | --dir DIR)"
         "\n                    [--follow] [--cut-over] [--users] [--database N [--into N]]"
+        "\n                    [--merge | --replace]"
     )
     add = parser.add_argument
     add(
@@ -104,6 +119,9 @@ def add_parser(commands: Commands) -> None:
         metavar="N",
         help="import --database into this database (default: the same number)",
     )
+    one_of = parser.add_mutually_exclusive_group().add_argument
+    for flag, summary in _EXISTING.items():
+        one_of(flag.value, action="store_const", dest="existing", const=flag, help=summary)
     add_switch(parser, "--follow", "copy the data, then replay new writes until the cut-over")
     add_switch(
         parser,
@@ -132,6 +150,7 @@ def add_parser(commands: Commands) -> None:
         metavar="FILE",
         help="list the keys that were not imported in this file (default: a temporary file)",
     )
+    source_flags.add_flags(parser)
     add_nodes(parser)
 
 
@@ -142,7 +161,9 @@ def _database(text: str) -> int:
 def run(args: argparse.Namespace) -> int:
     if not url.is_url(args.source):
         args.source = text_files.path(args.source)  # $NAME may stand for a URL
-    server = source.parse(args.source) if url.is_url(args.source) else None
+    server = (
+        source.parse(args.source, args.source_password_file) if url.is_url(args.source) else None
+    )
     # The one database of the source that is imported, or None for all.
     only = server.database if server and server.database is not None else args.database
     _check_flags(args, server, only)
@@ -155,7 +176,7 @@ def run(args: argparse.Namespace) -> int:
     with restated(OSError, ConfigError, f"--report {args.report}"):
         report = ReportFile(args.report)
     with interruptible(), closing(report):
-        with target.opened(nodes, only, args.into, report) as cluster:
+        with target.opened(nodes, only, args.into, report, args.existing) as cluster:
             destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
         print(counted(destination.keys, "key was", "keys were"), outcome, flush=True)
@@ -166,7 +187,7 @@ def run(args: argparse.Namespace) -> int:
         if brought is not None:
             print(f"users imported: {brought}")
         elif server and not args.without_source and (args.cut_over or not args.follow):
-            _offer_users(server)
+            _offer_users(server, "--users" if args.cut_over else f"--users {Existing.MERGE}")
         if server and only is not None and not args.without_source:
             _name_other_databases(server, only)
         check_complete(destination)
@@ -174,10 +195,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _refuse_itself(server: Server, nodes: Nodes, addresses: set[str]) -> None:
-    """Refuse an import of a cluster into itself.
-
-    It would replace a large collection by its first piece before the rest is read.
-    """
+    """Refuse an import of a cluster into itself, whose keys --replace would delete."""
     if server.is_in(nodes.ask("STATUS")["cluster_id"], addresses):
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
 
@@ -206,10 +224,10 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
             raise ConfigError("--report would overwrite the source")
 
 
-def _offer_users(server: Server) -> None:
+def _offer_users(server: Server, flags: str) -> None:
     with suppress(EraftError):
         if count := len(users.read(server)):
-            print(f"the source has {counted(count, 'ACL user')}: add --users to import its users")
+            print(f"the source has {counted(count, 'ACL user')}: add {flags} to import its users")
 
 
 def _name_other_databases(server: Server, only: int) -> None:
@@ -246,6 +264,7 @@ def _bring(
     """Do the import. `accounts` are the users to bring."""
     if server is None:
         destination, bar = file_import.load(args.source, cluster, args.waivers)
+        cluster.occupancy.unmark(destination.filled)
         return _Result(destination, f"loaded, {bar.rate()}")
     is_followed = args.follow or args.cut_over
     if not args.without_source:
@@ -255,8 +274,11 @@ def _bring(
     destination = cluster.destination()
     # Expiry times are shifted by the difference between the clocks of the source and the cluster.
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
-    bar = redis_import.copy(server, destination, ahead_ms, args.waivers)
-    outcome = f"copied, {bar.rate()}; writes during the copy may be missing"
+    bar = redis_import.copy(server, destination, ahead_ms, args.waivers, cluster.make_room)
+    cluster.occupancy.unmark(destination.filled)
+    outcome = f"copied, {bar.rate()}"
+    if Waiver.INEXACT in args.waivers:
+        outcome += "; writes during the copy may be missing"
     notes = destination.left.notes
     brought = None if accounts is None else users.bring(accounts, cluster.nodes, notes)
     return _Result(destination, outcome, brought)
@@ -298,7 +320,7 @@ def _follow(
 
 def _cut_over_command(args: argparse.Namespace, server: Server) -> str:
     """Return the command line for the cut-over of this import, without the source's password."""
-    words = ["eraft", "import", server.url, "--cut-over"]
+    words = ["eraft", "import", *source_flags.words(args, server), "--cut-over"]
     if args.dir:
         words += ["--dir", args.dir]
     elif args.node:

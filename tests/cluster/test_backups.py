@@ -187,18 +187,18 @@ def test_an_exported_file_can_be_loaded_again_and_again(cluster: Cluster, export
     node = cluster.node("n1")["admin"]
     assert exported.stat().st_mode & 0o077 == 0, "others can read what the cluster protects"
     with cluster.client(decode_responses=False) as client:
-        for _ in range(2):
-            assert "300 keys were loaded" in ok("import", exported, "--node", node)
+        for flags in ((), ("--merge",), ("--replace",)):
+            assert "300 keys were loaded" in ok("import", exported, *flags, "--node", node)
             assert client.get(b"\xff\r\n298") == b"298"
             assert 400 < client.ttl(b"\xff\r\n297") <= 500
             assert client.ttl(b"\xff\r\n298") == -1
             assert client.get("large") == bytes(5_000_000)
     exported.write_bytes(exported.read_bytes()[: -1 - len(END_MARK)])
-    result = eraft("import", exported, "--node", node)
+    result = eraft("import", exported, "--merge", "--node", node)
     assert result.returncode == 2
     assert "this command is not complete: the end is missing; 299 keys were loaded" in result.stderr
     exported.write_bytes(admin.encode("SET", "huge", bytes(17_000_000)))
-    ok("import", exported, "--node", node)
+    ok("import", exported, "--merge", "--node", node)
     with cluster.client() as client:
         assert client.strlen("huge") == 17_000_000
 
@@ -265,14 +265,14 @@ def test_an_export_that_is_empty_or_cut_between_commands_is_no_success(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     node, file = cluster.node("n1")["admin"], tmp_path / "keys.resp"
-    one = admin.encode("SET", "a", "b")
+    one = admin.encode("SET", "imported", "b")
     for data, status, message in (
         (b"", 2, "is empty"),
         (BEGIN_MARK + one, 2, "the export is not complete"),
         (one, 0, "has no end mark"),
     ):
         file.write_bytes(data)
-        result = eraft("import", file, "--node", node)
+        result = eraft("import", file, "--merge", "--node", node)
         assert (result.returncode, message in result.stderr) == (status, True), result.stderr
 
 
@@ -334,7 +334,8 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
                 assert "function libraries loaded: 1" in result.stdout
                 source.function_flush()
             for end in ("/3", "?db=3"):
-                assert "1 key was" in ok("import", f"redis://127.0.0.1:{port}{end}", "--node", node)
+                url = f"redis://127.0.0.1:{port}{end}"
+                assert "1 key was" in ok("import", url, "--merge", "--node", node)
         finally:
             server.kill()
     with cluster.client() as client:

@@ -92,7 +92,7 @@ def test_keys_go_from_one_mode_to_the_other(standalone, front, cluster, tmp_path
         assert run(standalone, "export", file, "--without-functions") == 0
         assert run(cluster, "import", file) == 1
         assert "2 keys in database 12: cluster mode has one database" in capsys.readouterr().err
-        assert run(cluster, "import", file, "--database", 12) == 0
+        assert run(cluster, "import", file, "--database", 12, "--replace") == 0
         assert client.lrange("{db1}jobs", 0, -1) == JOBS
     with Redis.from_url(standalone.url(database=12)) as client:
         client.flushdb()
@@ -225,7 +225,7 @@ def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_
             "a node reports it",
         )
         warned = []
-        for command in ("backup", "restore", tmp_path / "u"), ("import", tmp_path / "e"):
+        for command in ("backup", "restore", tmp_path / "u"), ("import", tmp_path / "e", "--merge"):
             for into in (6, 7):
                 assert run(standalone, *command, "--database", 2, "--into", into) == 0
                 warned.append("db7 is a cache, and keeps only 16 MiB" in capsys.readouterr().err)

@@ -191,8 +191,8 @@ def load_with_a_certificate(node: Node, certs: Path, client: Any, keys: int) -> 
         client.execute_command("ACL", "SETUSER", "default", rule, target_nodes=asked)
 
     change_default(">p")
-    for command in ("export", "import"):
-        result = eraft(*operator(certs), command, certs / "keys.resp", "--node", node.admin)
+    for command in (["export"], ["import", "--merge"], ["import", "--replace"]):
+        result = eraft(*operator(certs), *command, certs / "keys.resp", "--node", node.admin)
         assert result.stdout.startswith(f"{keys} keys"), result.stderr
     change_default("nopass")
     wait_until(

@@ -102,7 +102,7 @@ def test_an_import_that_meets_oom_keeps_the_old_value_of_its_key(ours, run, tmp_
     fill(ours)
     ours.config_set("database-sizes", "0=16mb:volatile")
     wait_until(lambda: is_full(ours), "the database is full")
-    assert run("import", tmp_path / "dump.rdb").status == 1
+    assert run("import", tmp_path / "dump.rdb", "--merge").status == 1
     assert ours.lrange("jobs", 0, -1) == [b"old"]
 
 

@@ -46,7 +46,7 @@ def test_the_offset_is_named_and_a_backup_is_the_way_back(tmp_path: Path) -> Non
         in_1000_s = admin.encode("SET", "absolute", 1, "PXAT", int(time.time() + 1000) * 1000)
         file.write_bytes(BEGIN_MARK + in_1000_s + END_MARK)
         for words in (
-            ("import", file, "--dir", old.directory),
+            ("import", file, "--merge", "--dir", old.directory),
             ("backup", "create", tmp_path / "b", "--dir", old.directory),
             ("backup", "restore", tmp_path / "b", "--dir", new.directory),
         ):

@@ -46,14 +46,11 @@ _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "
 NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
 
 
-class _DatabaseFull(CommandFailed):
-    """Commands that a database has refused for its size, so that they had no effect."""
-
-
 class KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
-    def __init__(self, name: str, why: str) -> None:
+    def __init__(self, key: bytes, name: str, why: str) -> None:
+        self.key = key
         self.why = why
         if why.startswith(admin.UNREADABLE):  # newer nodes name the setting
             why += "; see `value_size_bytes`"
@@ -87,8 +84,6 @@ class CommandSender:
         """By bucket: the node that serves it. Empty until `_learn` has asked, and after a retry."""
         self.offsets_ms: Sequence[int] = ()
         """By bucket: what is added to absolute expiry times, as its group's clock is off."""
-        self.incomplete: bytes | None = None
-        """The key of which the cluster may have some pieces, and not the last one."""
         self.timeout_s = _RETRY_TIMEOUT_S
         """How long `request` retries."""
         self.on_retry: Callable[[str], None] = lambda _why: None
@@ -128,6 +123,15 @@ class CommandSender:
         commands = [Command(it, admin.encode(name, it, *args)) for it in keys]
         return self._execute(commands, self.timeout_s)
 
+    def replies_to(
+        self, commands: Sequence[Command], *, keeps_errors: bool = False
+    ) -> dict[bytes, Any]:
+        """Send idempotent commands as they are; return the replies by key.
+
+        With `keeps_errors`, a command that the cluster refuses for good has `Refused` as its reply.
+        """
+        return self._execute(commands, self.timeout_s, keeps_errors=keeps_errors)
+
     def set_unless_full(self, key: bytes) -> None:
         """Set a key to an empty string, but give up silently if its group's disks are full."""
         self._execute([Command(key, admin.encode("SET", key, ""))], self.timeout_s, "MISCONF")
@@ -162,7 +166,7 @@ class CommandSender:
         """Execute all commands; CommandFailed if the cluster refuses one."""
         for are_whole, run in groupby(commands, lambda it: it.begins_key and it.ends_key):
             if are_whole:
-                self._execute(self._shifted(list(run)), _RETRY_TIMEOUT_S)
+                self._execute(self.shifted(list(run)), _RETRY_TIMEOUT_S)
             else:
                 for piece in run:
                     self.send_piece(piece)
@@ -172,24 +176,11 @@ class CommandSender:
 
         Without a token, an attempt that seemed lost could arrive late, and begin the key anew.
         """
-        ((key, data, *_),) = self._shifted([piece])
+        ((key, data, *_),) = self.shifted([piece])
         (args,) = row_commands.split(data)
         once = row_commands.encode([b"ERAFT.ONCE", key, secrets.token_bytes(16), *args])
-        self.incomplete = key
-        try:
-            count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[key]
-        except (KeyRefused, _DatabaseFull, admin.Refused):
-            if piece.begins_key:  # the key has its old value
-                self.incomplete = None
-            raise
-        if piece.ends_key:
-            self.incomplete = None
+        count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[key]
         return count
-
-    def remove(self, key: bytes) -> None:
-        """Delete a key after a failure."""
-        self.begin_clean_up()
-        self.for_each("DEL", [key])
 
     def begin_clean_up(self) -> None:
         """Drop the connections, which may have commands under way, and retry only briefly."""
@@ -199,7 +190,7 @@ class CommandSender:
         self.timeout_s = _REMOVAL_TIMEOUT_S
 
     def _execute(
-        self, left: Sequence[Command], timeout_s: float, *tolerated: str
+        self, left: Sequence[Command], timeout_s: float, *tolerated: str, keeps_errors: bool = False
     ) -> dict[bytes, Any]:
         """Execute commands in any order, and retry them for `timeout_s`; return replies by key.
 
@@ -214,7 +205,9 @@ class CommandSender:
             try:
                 if not self._owners:
                     self._learn()
-                deliver = partial(self._deliver, on_reply=replies.__setitem__)
+                deliver = partial(
+                    self._deliver, on_reply=replies.__setitem__, keeps_errors=keeps_errors
+                )
                 results = list(self._pool.map(deliver, *self._sorted(left)))
                 left = [command for failed, _ in results for command in failed]
                 why = next((it for _, it in results if it), "")
@@ -235,14 +228,13 @@ class CommandSender:
                 else:
                     full_deadline_s = min(full_deadline_s, time.monotonic() + _FULL_TIMEOUT_S)
                 if time.monotonic() > min(deadline_s, full_deadline_s):
-                    failure = _DatabaseFull if why.startswith(_FULL) else CommandFailed
-                    raise failure(f"{len(left)} commands were not executed: {why}")
+                    raise CommandFailed(f"{len(left)} commands were not executed: {why}")
                 self.on_retry(why)
                 self._owners = []
                 time.sleep(0.2)
         return replies
 
-    def _shifted(self, commands: Sequence[Command]) -> Sequence[Command]:
+    def shifted(self, commands: Sequence[Command]) -> Sequence[Command]:
         """Return the commands with their expiry times corrected for the clocks of their groups."""
         if not self.offsets_ms:
             return commands
@@ -286,7 +278,12 @@ class CommandSender:
             broken.close()
 
     def _deliver(
-        self, where: str, commands: list[Command], on_reply: Callable[[bytes, Any], None]
+        self,
+        where: str,
+        commands: list[Command],
+        on_reply: Callable[[bytes, Any], None],
+        *,
+        keeps_errors: bool = False,
     ) -> tuple[list[Command], str]:
         """Send commands to a node; return the commands to retry, and the reason."""
         failed: list[Command] = []
@@ -299,11 +296,12 @@ class CommandSender:
                 self._lose(where)
                 return failed + commands[start:], str(error)
             for command, reply in zip(batch, replies, strict=False):
-                if isinstance(reply, admin.Refused):
+                is_error = isinstance(reply, admin.Refused)
+                if is_error and str(reply).startswith(_RETRYABLE):
                     why = str(reply)
-                    if not why.startswith(_RETRYABLE):
-                        raise KeyRefused(self.name_of(command.key), why)
                     failed.append(command)
+                elif is_error and not keeps_errors:
+                    raise KeyRefused(command.key, self.name_of(command.key), str(reply))
                 else:
                     on_reply(command.key, reply)
         return failed, why

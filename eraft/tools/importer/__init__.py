@@ -6,6 +6,8 @@ check/           whether an application will work on eraft
 soundness/       whether the source is whole and current, checked before an import
 target.py        the cluster that an import fills; `volumes.py` checks that the keys will fit
 destination.py   takes the source's keys, maps their databases, and sends them
+occupancy.py     refuses, keeps or deletes the cluster's keys; `libraries.py` keeps its functions
+new_keys.py      adds keys without changing others, and compares values by `digests.py`
 left_behind.py   the report of all that does not arrive
 file_import.py   the import of a file, whose kind `redis_files.py` tells
 rdb/             the reader of RDB files

@@ -12,7 +12,7 @@ number of elements in the earlier pieces.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from eraft import limits
 from eraft.databases import DATABASES, STANDALONE, TAGS
@@ -25,7 +25,15 @@ from eraft.shardkv.types.value_types import HASH, PAGED_STRING, STREAM, TreeType
 from eraft.tools.backup.collection_pieces import command_of
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.cluster_client import admin
-from eraft.tools.importer.left_behind import FIELD_TTLS, TOO_LARGE, LeftBehind, Reason, Unsupported
+from eraft.tools.importer.left_behind import (
+    CONFLICT,
+    FIELD_TTLS,
+    TOO_LARGE,
+    LeftBehind,
+    Reason,
+    Unsupported,
+)
+from eraft.tools.importer.libraries import OwnLibraries
 
 IMPORT_BATCH_BYTES = 1 * limits.MIB
 """Whole keys are sent together once they have this size."""
@@ -39,6 +47,24 @@ class Sender(Protocol):
     def send(self, commands: Sequence[Command]) -> None: ...
     def send_piece(self, piece: Command) -> int | None:
         """Return how many elements the key has now, if that is known at once."""
+
+
+class _Nowhere(NamedTuple):
+    """The sender of a destination that only reads its source."""
+
+    value_bytes: int
+
+    def max_value_bytes(self) -> int:
+        return self.value_bytes
+
+    def load_library(self, code: bytes) -> None:
+        """Drop a library."""
+
+    def send(self, commands: Sequence[Command]) -> None:
+        """Drop whole keys."""
+
+    def send_piece(self, piece: Command) -> None:
+        """Drop a piece."""
 
 
 class Destination:
@@ -58,12 +84,16 @@ class Destination:
         self.keys = 0
         self.libraries = 0
         """How many keys and function libraries the cluster has acknowledged."""
+        self.filled: set[int] = set()
+        """The source's databases that `admit` has accepted."""
+        self.own_libraries = OwnLibraries()
         self.is_upgraded = True
         """Whether the cluster takes paged strings, and fields that expire."""
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
         """Called with the size of the commands that are sent, for a progress bar."""
         self._sender = sender
         self._mode = mode
+        self._into = into
         self.tags = tags_of(mode, only, into)
         """The prefix of stored keys for each of the source's databases that is imported."""
         self._skipped: bytes | None = None
@@ -71,6 +101,12 @@ class Destination:
         self.database = 0
         self._batch: list[Command] = []
         self._batch_bytes = 0
+
+    def without_effect(self) -> Destination:
+        """Return a new destination that takes the same keys as this one, but sends nothing."""
+        made = Destination(_Nowhere(self.max_value_bytes), self._mode, self.only, self._into)
+        made.is_upgraded = self.is_upgraded
+        return made
 
     def select(self, database: int) -> None:
         """Set the source's database of the keys that follow."""
@@ -83,13 +119,14 @@ class Destination:
         """
         number = self.database
         if number in self.tags:
+            self.filled.add(number)
             return True
         if self.only is None:
             advice = (
                 f"eraft has {DATABASES} databases, so choose one with --database {number} --into N"
                 if self._mode == STANDALONE
                 else "cluster mode has one database, so import into a cluster of --mode standalone,"
-                f" or add them to the other keys with --database {number}"
+                f" or add them to the other keys with --database {number} --merge"
             )
             self.left.add(Reason(f"in database {number}", advice), keys)
         return False
@@ -97,6 +134,13 @@ class Destination:
     def leave(self, key: bytes, reason: Reason) -> None:
         """Report a key of the selected database as not imported."""
         self.left.add_key(reason, self.database, key)
+
+    def on_conflict(self, stored: bytes) -> None:
+        """Called for a key that is being sent, if the cluster keeps another value for it."""
+        ((database, tag),) = (it for it in self.tags.items() if stored.startswith(it[1]))
+        self.left.add_key(CONFLICT, database, stored.removeprefix(tag))
+        # The key is counted with the others when the sender returns.
+        self.keys -= 1
 
     def add(self, command: Command) -> None:
         """Take a command of an export that makes a key, or a piece of one."""
@@ -177,12 +221,18 @@ class Destination:
             self._remove_part(cutter.key)
 
     def add_library(self, code: bytes) -> None:
-        """Load a library of functions, in place of one of the same name."""
+        """Load a library of functions, unless the cluster has to keep another of that name."""
+        name = shown(code.partition(b"\n")[0])
+        if not self.own_libraries.yield_to(code):
+            self.left.notes.add(
+                f"the library {name}, as the cluster has other code under that name: to get the"
+                " source's, remove that with FUNCTION DELETE, and import with --merge"
+            )
+            return
         try:
             self._sender.load_library(code)
             self.libraries += 1
         except admin.Refused as error:
-            name = shown(code.partition(b"\n")[0])
             self.left.notes.add(f"the library {name}, which FUNCTION LOAD refused: {error}")
 
     def flush(self) -> None:
@@ -203,12 +253,15 @@ class Destination:
 
     def _tagged(self, command: Command) -> Command:
         tag = self.tags[self.database]
-        if not tag:
-            return command
-        key = tag + command.key
-        # The fourth line of the encoded command is the key's length, and the key follows it.
-        *head, _key_size, rest = command.data.split(b"\r\n", 4)
-        return Command(key, b"\r\n".join((*head, b"$%d" % len(key), tag + rest)), *command[2:])
+        return with_key(command, tag + command.key) if tag else command
+
+
+def with_key(command: Command, key: bytes) -> Command:
+    """Return the same command for another key."""
+    # The fourth line of the encoded command is the key's length, and the key follows it.
+    *head, _key_size, rest = command.data.split(b"\r\n", 4)
+    data = b"\r\n".join((*head, b"$%d" % len(key), key + rest[len(command.key) :]))
+    return Command(key, data, *command[2:])
 
 
 def fits(value_type: TreeType, element: Element, max_value_bytes: int) -> bool:

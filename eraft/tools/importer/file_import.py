@@ -11,17 +11,21 @@ between two *marks*, which show whether it is complete.
 
 from __future__ import annotations
 
+import hashlib
 import io
 import os
 import secrets
+import shlex
 import shutil
 import tempfile
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO, cast
+from typing import BinaryIO, Final, cast
+from urllib.parse import quote
 
+from eraft import limits
 from eraft.errors import ConfigError, EraftError
 from eraft.quoting import counted
 from eraft.shardkv.types import row_commands
@@ -31,6 +35,7 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import append_only, redis_files
 from eraft.tools.importer.append_only import Part
 from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.occupancy import Existing
 from eraft.tools.importer.rdb import loading, records
 from eraft.tools.importer.redis_files import Kind
 from eraft.tools.importer.soundness import files, flaws
@@ -38,6 +43,8 @@ from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.importer.soundness.shards import Shard
 from eraft.tools.importer.target import Target
 from eraft.tools.terminal.progress_bar import ProgressBar
+
+_HASHED_BYTES: Final = 64 * limits.KIB
 
 
 def load(
@@ -48,7 +55,7 @@ def load(
         with _before_any_effect(name):
             if name != "-" and os.path.isdir(name):
                 name = _file_in(Path(name))
-            file, kind = _identified(name, stack)
+            file, kind = _identified(name, stack, seeks=target.existing is Existing.REPLACE)
             parts = _parts(name, kind, file, stack)
             if kind is not None:
                 flaws.enforce(files.flaws_of(name, kind, file), waivers, Damaged)
@@ -57,11 +64,16 @@ def load(
             loaded = _replay(parts, target, shard, waivers)
         else:
             loaded = _load(file, name, kind, target, shard)
+    is_one_of_several = target.existing is Existing.MERGE or Waiver.PARTIAL in waivers
     if kind and (sign := shard.evidence([] if name == "-" else files.homes_of(Path(name), kind))):
-        flaws.warn(
-            f"{name} seems to be from one master of a Redis Cluster, as {sign}: import the file of"
-            " each other master too"
-        )
+        what = f"{name} seems to be from one master of a Redis Cluster, as {sign}"
+        if is_one_of_several:
+            flaws.warn(f"{what}: import the file of each other master too")
+        else:
+            loaded[0].left.notes.add(
+                f"the keys of other masters: {what}. Import the file of each with {Existing.MERGE},"
+                f" or accept this part alone with {Waiver.PARTIAL}"
+            )
     return loaded
 
 
@@ -73,12 +85,15 @@ def _file_in(directory: Path) -> str:
     return str(path)
 
 
-def _identified(name: str, stack: ExitStack) -> tuple[BinaryIO, Kind | None]:
-    """Return an open file, and its kind if it is one of Redis."""
+def _identified(name: str, stack: ExitStack, *, seeks: bool) -> tuple[BinaryIO, Kind | None]:
+    """Return an open file, and its kind if it is one of Redis.
+
+    A file of Redis can seek, and so can any other with `seeks`.
+    """
     file = stack.enter_context(_opened(name))
     head = file.read(records.FIELDS_BYTES)
     is_of_redis = redis_files.kind_by_head(head) is not None
-    file = _rewound(file, head, stack, seeks=is_of_redis)
+    file = _rewound(file, head, stack, seeks=seeks or is_of_redis)
     if is_of_redis:
         return file, redis_files.kind_of(file)
     return file, Kind.MANIFEST if redis_files.kind_at(Path(name)) is Kind.MANIFEST else None
@@ -100,22 +115,45 @@ def _load(
     destination = target.destination()
     if file.seekable():
         with _before_any_effect(name):
-            target.check_fit(partial(_dry_run, file, name, kind))
+            # No key may be deleted for a file that turns out to be damaged.
+            is_strict = target.existing is Existing.REPLACE
+            dry_run = partial(_dry_run, file, name, kind, is_strict=is_strict)
+            target.check_fit(dry_run)
+            target.make_room(_fingerprint(file), partial(_filled, destination, dry_run))
     else:
         # A pipe cannot be measured in advance, so the user is only told the databases' limits.
         target.size_limits.warn(None, brings_all=False)
-    with _counting_keys(name, destination):
+        target.make_room("", destination.tags.keys)
+    with _counting_keys(name, destination, is_pipe=not file.seekable()):
         if kind is None:
             return destination, _load_export(file, name, destination)
         return destination, loading.load(file, name, destination, shard)
 
 
-def _dry_run(file: BinaryIO, name: str, kind: Kind | None, destination: Destination) -> None:
-    """Give a file's keys to a destination that only counts them, and rewind the file."""
+def _fingerprint(file: BinaryIO) -> str:
+    digest = hashlib.sha256()
+    for start in range(0, os.fstat(file.fileno()).st_size, _HASHED_BYTES):
+        digest.update(os.pread(file.fileno(), _HASHED_BYTES, start))
+    return digest.hexdigest()
+
+
+def _filled(destination: Destination, dry_run: Callable[[Destination], None]) -> set[int]:
+    """Return the databases from which a file would give keys to a destination."""
+    dry_run(reader := destination.without_effect())
+    return reader.filled
+
+
+def _dry_run(
+    file: BinaryIO, name: str, kind: Kind | None, destination: Destination, *, is_strict: bool
+) -> None:
+    """Give a file's keys to a destination that only counts them, and rewind the file.
+
+    The import loads an export up to its damage. So that raises Damaged only with `is_strict`.
+    """
     start = file.tell()
     bar = ProgressBar("measure", os.fstat(file.fileno()).st_size)
     if kind is None:
-        with suppress(Damaged):  # the import loads an export up to its damage, and reports that
+        with nullcontext() if is_strict else suppress(Damaged):
             _add_export(file, name, destination, bar, command_reader.Marks())
     else:
         loading.load_records(file, name, loading.verify(file, name), destination, bar)
@@ -124,9 +162,8 @@ def _dry_run(file: BinaryIO, name: str, kind: Kind | None, destination: Destinat
 
 def _opened(name: str) -> BinaryIO:
     if name != "-" and Path(name).is_socket():
-        raise ConfigError(
-            f"{name} is a socket: for a running Redis, give unix://{Path(name).absolute()}"
-        )
+        url = f"unix://{quote(os.fsencode(Path(name).absolute()))}"
+        raise ConfigError(f"{name} is a socket: for a running Redis, give {shlex.quote(url)}")
     return open(0 if name == "-" else name, "rb", closefd=name != "-")
 
 
@@ -147,8 +184,9 @@ def _before_any_effect(name: str) -> Iterator[None]:
 
 
 @contextmanager
-def _counting_keys(name: str, destination: Destination) -> Iterator[None]:
+def _counting_keys(name: str, destination: Destination, *, is_pipe: bool) -> Iterator[None]:
     """Let errors say how many keys are loaded."""
+    again = "you can run the command again" + (f", with {Existing.MERGE}" if is_pipe else "")
 
     def loaded() -> str:
         return counted(destination.keys, "key was loaded", "keys were loaded")
@@ -162,7 +200,7 @@ def _counting_keys(name: str, destination: Destination) -> Iterator[None]:
     except EraftError as error:  # part of the batch may be loaded
         raise CommandFailed(f"{error}; at least {loaded()}") from error
     except KeyboardInterrupt:
-        raise KeyboardInterrupt(f"at least {loaded()}; you can run the command again") from None
+        raise KeyboardInterrupt(f"at least {loaded()}; {again}") from None
 
 
 class _Rejoined(io.RawIOBase):
@@ -191,7 +229,7 @@ def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> B
     try:
         copy.write(head)
         shutil.copyfileobj(file, copy)
-        copy.flush()
+        copy.seek(0)
     except OSError as error:
         where = f"cannot copy the piped file to {tempfile.gettempdir()} (TMPDIR)"
         raise OSError(error.errno, f"{where}: {error.strerror}") from error
@@ -209,7 +247,11 @@ def _replay(
     try:
         # Each database gets a checkpoint, by which each write takes effect exactly once. This needs
         # empty databases, so `discard` may simply empty them after a failure.
-        replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
+        replayer.checkpoints.begin(
+            replayer.tags.values(),
+            secrets.token_hex(8),
+            replaces=target.existing is Existing.REPLACE,
+        )
         bar = append_only.load(parts, checked, replayer, shard)
         replayer.checkpoints.flush()
     except (EraftError, OSError, KeyboardInterrupt) as error:
@@ -218,7 +260,7 @@ def _replay(
         try:
             replayer.checkpoints.discard()
         except (EraftError, KeyboardInterrupt):
-            note = "the file was only partly loaded: empty the cluster with FLUSHALL"
+            note = f"the file was only partly loaded: import it again with {Existing.REPLACE}"
         if isinstance(error, KeyboardInterrupt):
             raise KeyboardInterrupt(note) from None
         raise (Damaged if isinstance(error, Damaged) else CommandFailed)(

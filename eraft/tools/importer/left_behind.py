@@ -25,6 +25,10 @@ TOO_LARGE: Final = Reason(
     "with a name, value or element beyond eraft's limits",
     "split them in the source, or see `value_size_bytes`",
 )
+CONFLICT: Final = Reason(
+    "for which the cluster has another value",
+    "the cluster's value is kept; to get the source's, delete the key and import with --merge",
+)
 UNSERVED: Final = Reason(
     "in slots that their node does not serve", "repair the Redis Cluster, and import again"
 )

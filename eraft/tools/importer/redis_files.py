@@ -7,6 +7,7 @@ lists.
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 from collections.abc import Iterable
@@ -17,7 +18,6 @@ from typing import BinaryIO, Final, NamedTuple
 
 from eraft._impl import inline_commands
 from eraft.tools.backup.command_reader import Damaged
-from eraft.tools.files import text_files
 from eraft.tools.importer.rdb import records
 
 _MANIFEST_BYTES: Final = 1024 * 1024
@@ -54,7 +54,7 @@ def kind_by_head(head: bytes) -> Kind | None:
         return Kind.BASE if records.BASE in head else Kind.DUMP
     if _COMMANDS.match(head):
         return Kind.COMMANDS
-    return Kind.MANIFEST if _MANIFEST.match(text_files.as_utf8(head)) else None
+    return Kind.MANIFEST if _MANIFEST.match(head.removeprefix(codecs.BOM_UTF8)) else None
 
 
 def kind_of(file: BinaryIO) -> Kind | None:
@@ -152,9 +152,12 @@ def unlisted(manifest: Path) -> list[Path]:
 def listed(manifest: Path) -> list[Path]:
     """Return the base and the increments that a manifest lists, in their order."""
     with manifest.open("rb") as file:
-        lines = text_files.as_utf8(file.read(_MANIFEST_BYTES)).splitlines()
+        # The names of files are bytes in any encoding, so the text is not decoded.
+        text = file.read(_MANIFEST_BYTES).removeprefix(codecs.BOM_UTF8)
+    if b"\0" in text:
+        raise Damaged(f"{manifest} has null characters, as UTF-16 has: save it as UTF-8")
     parts: list[tuple[bytes, int, Path]] = []
-    for number, line in enumerate(lines, 1):
+    for number, line in enumerate(text.splitlines(), 1):
         if not line.strip() or line.startswith(b"#"):
             continue
         words = inline_commands.split(line) or []

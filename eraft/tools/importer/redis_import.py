@@ -1,7 +1,8 @@
 """Import of the keys of a running Redis, Valkey or Redis Cluster.
 
-`copy` scans each master, and reads its keys with ordinary commands. It is not a snapshot: writes
-during the copy may be missed. A live import uses `copy_keys` for the keys that it could not replay.
+`copy` scans each master, and reads its keys with ordinary commands. It is not a snapshot, so it
+then reads the source again, and reports any change. A live import uses `copy_keys` for the keys
+that it could not replay.
 
 The keys go to a `Destination`, which sends them to the cluster. A `Cutter` cuts a collection into
 pieces that each fit one command. A *flaw* is a reason why the copy may lack keys or writes, and a
@@ -10,7 +11,7 @@ pieces that each fit one command. A *flaw* is a reason why the copy may lack key
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -28,10 +29,12 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
 from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.digests import Digest
 from eraft.tools.importer.left_behind import PRODUCER_IDS, TOO_LARGE, UNSERVED, LeftBehind, of_type
 from eraft.tools.importer.redis_collections import SOURCES, Ask, has_producer_ids, with_field_ttls
-from eraft.tools.importer.soundness import flaws, servers
+from eraft.tools.importer.soundness import flaws, readings, servers
 from eraft.tools.importer.soundness.flaws import Waiver
+from eraft.tools.importer.soundness.readings import Readings
 from eraft.tools.importer.source import Info, Master, Server
 from eraft.tools.terminal.progress_bar import ProgressBar
 
@@ -44,30 +47,109 @@ _GONE: Final = -2
 """The answer to PTTL for a key that does not exist."""
 _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
 """The counts in INFO, of Redis and of Valkey, which show that some hash fields expire."""
+_HISTORY: Final = ("run_id", "rdb_changes_since_last_save", "rdb_last_save_time")
+"""The fields of INFO of which at least one changes with each write to a Redis."""
+
+MakeRoom = Callable[[str, Callable[[], Collection[int]]], None]
+"""See `Target.make_room`."""
 
 
 def copy(
-    server: Server, destination: Destination, ahead_ms: int = 0, waivers: Collection[Waiver] = ()
+    server: Server,
+    destination: Destination,
+    ahead_ms: int = 0,
+    waivers: Collection[Waiver] = (),
+    make_room: MakeRoom = lambda _fingerprint, _filled: None,
 ) -> ProgressBar:
     """Copy the keys and functions. The cluster's wall clock is `ahead_ms` ahead of this one."""
     masters, found = servers.inspect(server)
     flaws.enforce(found, waivers, CommandFailed)
+    make_room(_fingerprint(server, masters), partial(_filled, server, masters, destination.tags))
+    read = partial(_read, server, masters, ahead_ms)
     bar = ProgressBar("import")
+    if Waiver.INEXACT in waivers:
+        read(destination, bar, None)
+    else:
+        with readings.temporary() as noted:
+            libraries = read(destination, bar, noted)
+            noted.is_second = True
+            later = read(destination.without_effect(), ProgressBar("check"), noted)
+            if changed := noted.changed_key(times.now_ms() + ahead_ms):
+                database, key = changed
+                destination.left.notes.add(_inexact(f"the key {shown(key)} in database {database}"))
+            elif later != libraries:
+                destination.left.notes.add(_inexact("its functions"))
+    destination.left.notes.update(_changes(server, masters, waivers))
+    return bar
+
+
+def _inexact(what: str) -> str:
+    return (
+        f"the source's changes during the copy, such as to {what}. So the copy may lack even jobs"
+        " that nobody has touched. Stop the source's writers and workers and import again, or let"
+        " them run and use --follow. Both need --replace, which deletes all keys of the imported"
+        f" databases first. {Waiver.INEXACT} accepts a copy like this one"
+    )
+
+
+def _read(
+    server: Server,
+    masters: list[Master],
+    ahead_ms: int,
+    destination: Destination,
+    bar: ProgressBar,
+    noted: Readings | None,
+) -> set[bytes]:
+    """Give all keys and libraries to a destination; return the code of the libraries."""
     shares = [0.0] * len(masters)
     destination.on_send = bar.add
     bar.share = lambda: sum(shares) / len(shares)
     libraries: set[bytes] = set()
     for done, master in enumerate(masters):
         with source.connect(master, server) as connection:
-            copier = _Copier(connection, destination, ahead_ms)
+            copier = _Copier(connection, destination, ahead_ms, noted)
             for share in copier.copy_all():
                 shares[done] = share
             listed = _ask(connection, destination.left, "FUNCTION", "LIST", "WITHCODE")
             libraries.update(library[-1] for library in listed or ())
     for code in sorted(libraries):
         destination.add_library(code)
-    destination.left.notes.update(_changes(server, masters, waivers))
-    return bar
+    return libraries
+
+
+def _fingerprint(server: Server, masters: list[Master]) -> str:
+    """Return a text that stays the same only while the source does, "" if INFO gives none.
+
+    An import must not be continued after a write: the cluster could keep a job that the source has
+    finished since. A save also changes the text, which only costs the user a flag.
+    """
+    fields = []
+    for master in masters:
+        with source.connect(master, server) as connection:
+            info = Info.read(_ask(connection, LeftBehind(), "INFO"))
+        # An eraft source has these fields, but they do not count its writes.
+        if "eraft_version" in info or not info.keys() >= {*_HISTORY}:
+            return ""
+        fields += [info.get(it, "") for it in (*_HISTORY, "rdb_saves")]
+    return " ".join(fields)
+
+
+def _filled(server: Server, masters: list[Master], imported: Collection[int]) -> set[int]:
+    """Return those of some databases in which the source has keys."""
+    found = set()
+    for master in masters:
+        with source.connect(master, server) as connection:
+            for database in imported:
+                # The source may lack the database, and a Redis Cluster may lack SELECT.
+                if database and isinstance(_reply(connection, "SELECT", database), admin.Refused):
+                    continue
+                if _unless_refused(_reply(connection, "DBSIZE")):
+                    found.add(database)
+    return found
+
+
+def _reply(connection: admin.Connection, *command: str | int) -> Any:
+    return source.ask_all(connection, [command])[0]
 
 
 def copy_keys(connection: admin.Connection, destination: Destination, names: list[bytes]) -> None:
@@ -99,7 +181,7 @@ def _sizes(connection: admin.Connection, info: Info) -> dict[int, int]:
     with suppress(admin.Refused):  # the source has no more databases
         for database in sorted(range(DATABASES) - sizes.keys()):
             connection.call("SELECT", database)
-            keys: Any = connection.pipeline(admin.encode("DBSIZE"), 1)[0]
+            keys = _reply(connection, "DBSIZE")
             source.select(connection, 0)
             if _unless_refused(keys):
                 sizes[database] = keys
@@ -125,8 +207,13 @@ class _Copier:
     """
 
     def __init__(
-        self, connection: admin.Connection, destination: Destination, ahead_ms: int
+        self,
+        connection: admin.Connection,
+        destination: Destination,
+        ahead_ms: int,
+        noted: Readings | None = None,
     ) -> None:
+        self._noted = noted
         self._connection = connection
         self._ask_all = partial(source.ask_all, connection)
         self._destination = destination
@@ -216,27 +303,49 @@ class _Copier:
             elif len(value) > self._destination.max_value_bytes:  # it has grown, and may be cut off
                 others.append(name)
             else:
+                self._note(name, hash(value), expiry_ms)
                 self._destination.add_string(name, value, expiry_ms)
         return others
+
+    def _note(self, key: bytes, digest: int, expiry_ms: int, field: bytes | None = None) -> None:
+        if self._noted is not None:
+            self._noted.note(self._destination.database, key, digest, expiry_ms, field)
 
     def _read_collection(self, cutter: Cutter, first: Any, expiry_ms: int) -> None:
         key = cutter.key
         call = self._connection.call
         asked_again = False
+        digest = Digest(cutter.type)
 
         def ask(*command: Any) -> Any:
             nonlocal asked_again
             asked_again = True
             return call(*command)
 
-        def last() -> Piece | None:
-            # If reading took further commands, the key may have changed its TTL or gone meanwhile.
-            if not asked_again:
-                return cutter.finish(expiry_ms)
-            reply: Any = call(self._expiry, key)
-            return None if reply == _GONE else cutter.finish(self._expiry_ms(reply))
+        def elements() -> Iterator[Element]:
+            for element in self._elements(ask, cutter, first):
+                if cutter.type is HASH and len(element) > 2:
+                    field, value, time_ms = element
+                    gone_ms = min(int(time_ms), expiry_ms or INT64_MAX)
+                    self._note(key, hash(value), gone_ms, field)
+                elif self._noted is not None:
+                    digest.add(element)
+                yield element
 
-        self._destination.add_collection(cutter, self._elements(ask, cutter, first), last)
+        def last() -> Piece | None:
+            time_ms = expiry_ms
+            # If reading took further commands, the key may have changed its TTL or gone meanwhile.
+            if asked_again:
+                reply: Any = call(self._expiry, key)
+                if reply == _GONE:
+                    return None
+                time_ms = self._expiry_ms(reply)
+            # A hash whose fields all expire goes with the last of them.
+            if digest.elements:
+                self._note(key, digest.value, time_ms)
+            return cutter.finish(time_ms)
+
+        self._destination.add_collection(cutter, elements(), last)
 
     def _elements(self, ask: Ask, cutter: Cutter, first: Any) -> Iterator[Element]:
         key = cutter.key

@@ -18,11 +18,13 @@ from eraft.net.ports.advertised import format_address
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.failures import CommandFailed, restated
+from eraft.tools.files import password_files
 from eraft.tools.importer.access import tls, url
 from eraft.tools.importer.access.connection import Connection, Dialing, is_socket
 from eraft.tools.settings import address
 from eraft.tools.times import now_ms
 
+PASSWORD_VARIABLE: Final = "ERAFT_SOURCE_PASSWORD"
 ANSWER_S: Final = 60.0
 """The default timeout for the source's replies. It equals Redis's own `repl-timeout`."""
 _LONGEST_WAIT_S: Final = 86400.0
@@ -113,9 +115,17 @@ def _resolved(addresses: Iterable[str]) -> set[object]:
     return found
 
 
-def parse(source: str) -> Server:
-    """Return the server that a URL names."""
+def parse(source: str, password_file: str | None = None) -> Server:
+    """Return the server that a URL names.
+
+    If the URL has no password, that in `password_file` is used, or else that in the environment.
+    """
     where, is_tls, options, shown = url.read(source)
+    if password_file and "password" in options:
+        raise ConfigError(f"the URL has a password, and so has {password_file}: give only one")
+    if password_file:
+        options["password"] = os.fsdecode(password_files.read(password_file).text)
+    options.setdefault("password", os.environ.get(PASSWORD_VARIABLE, ""))
     context = tls.context(options) if is_tls else None
 
     def login(prefix: str) -> Credentials:
@@ -174,7 +184,8 @@ def identify(connection: admin.Connection) -> Info:
     except admin.Refused as error:
         if str(error).startswith("NOAUTH"):
             raise CommandFailed(
-                "the source requires a password: put [USER]:PASSWORD@ after the // of its URL"
+                "the source requires a password: give --source-password-file, set"
+                f" {PASSWORD_VARIABLE}, or put [USER]:PASSWORD@ after the // of its URL"
             ) from error
         raise
     if "sentinel_masters" in info:

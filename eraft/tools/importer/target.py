@@ -2,7 +2,7 @@
 
 `eraft import` enters `opened`. The `Target` then makes a `Destination` for a plain copy of keys, or
 a `Replayer` for a snapshot with later writes. It also checks that the keys will fit the sizes of
-the databases.
+the databases. `occupancy.py` decides what becomes of the keys that the cluster has already.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 
 from eraft.databases import STANDALONE
@@ -26,6 +26,9 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import volumes
 from eraft.tools.importer.destination import Destination, tags_of
 from eraft.tools.importer.left_behind import ReportFile
+from eraft.tools.importer.libraries import OwnLibraries
+from eraft.tools.importer.new_keys import NewKeys
+from eraft.tools.importer.occupancy import Existing, Occupancy
 from eraft.tools.importer.replay.checkpoints import Checkpoints
 from eraft.tools.importer.replay.replayer import Replayer
 from eraft.tools.importer.source import Server
@@ -45,14 +48,26 @@ class Target:
     into: int | None
     report: ReportFile
     size_limits: SizeLimits
+    existing: Existing | None
+    own_libraries: OwnLibraries
+    new_keys: NewKeys
+    occupancy: Occupancy
 
     def destination(self) -> Destination:
-        """Return the destination for whole keys, which replace those of the same names."""
-        made = Destination(self.sender, self.mode, self.only, self.into)
+        """Return the destination for whole keys. Call `make_room` before it gets the first one."""
+        made = Destination(self.new_keys, self.mode, self.only, self.into)
         made.is_upgraded = self.is_upgraded
         made.left.file = self.report
+        made.own_libraries = self.own_libraries
+        self.new_keys.on_conflict = made.on_conflict
+        self.new_keys.before_keys = self.occupancy.mark
         self.sender.offsets_ms = clock_offsets.by_bucket(self.nodes)
         return made
+
+    def make_room(self, fingerprint: str, filled: Callable[[], Collection[int]]) -> None:
+        """Called after the checks of the source, before any effect: see `Occupancy.make_room`."""
+        self.new_keys.source = fingerprint
+        self.occupancy.make_room(fingerprint, filled)
 
     def check_fit(self, load: Callable[[Destination], object]) -> None:
         """Run `load` without an effect, and refuse or warn if its keys exceed a database's size."""
@@ -81,23 +96,54 @@ class Target:
             )
         if not self.is_upgraded:
             raise CommandFailed("the cluster cannot replay writes before `eraft upgrade finish`")
+        if self.existing is Existing.MERGE:
+            raise ConfigError(
+                f"{Existing.MERGE} cannot replay Redis's writes, which could change the cluster's"
+                " keys. Import into `eraft dev` first, then copy with `eraft export - | eraft"
+                " import - --merge`"
+            )
         made = Replayer(Checkpoints(self.sender), self.only, self.into)
+        made.own_libraries = self.own_libraries
         made.left.file = self.report
         return made
 
 
 @contextlib.contextmanager
 def opened(
-    nodes: Nodes, only: int | None, into: int | None, report: ReportFile
+    nodes: Nodes,
+    only: int | None,
+    into: int | None,
+    report: ReportFile,
+    existing: Existing | None = None,
 ) -> Iterator[Target]:
-    """Yield the target. If the block fails in the middle of a collection, that key is deleted."""
+    """Yield the target. If the block fails in the middle of a collection, that part is deleted."""
     mode = mode_of(nodes)
     addresses = restoring.client_addresses(nodes)
-    size_limits = SizeLimits.of_cluster(nodes, only if into is None else into, keeps_keys=True)
+    tags = tags_of(mode, only, into)
+    replaces = existing is Existing.REPLACE
+    database = only if into is None else into
+    size_limits = SizeLimits.of_cluster(nodes, database, keeps_keys=not replaces)
+    stored = group_copies.copy_accounts(nodes).libraries
+    codes = {it.name.encode("latin-1"): it.code.encode("latin-1") for it in stored}
     # A cluster with the newest format takes large strings, and hash fields that expire.
     is_upgraded = backup_format.format_of(nodes) == backup_format.FORMAT
-    with _connected(nodes, addresses, mode, is_upgraded) as sender, _only_whole_keys(sender):
-        yield Target(nodes, sender, mode, is_upgraded, only, into, report, size_limits)
+    with _connected(nodes, addresses, mode, is_upgraded) as sender:
+        new_keys = NewKeys(sender)
+        with _only_whole_keys(sender, new_keys):
+            yield Target(
+                nodes,
+                sender,
+                mode,
+                is_upgraded,
+                only,
+                into,
+                report,
+                size_limits,
+                existing,
+                OwnLibraries(codes, replaces),
+                new_keys,
+                Occupancy(nodes, sender, mode, tags, existing),
+            )
 
 
 @contextlib.contextmanager
@@ -116,11 +162,18 @@ def _connected(
     user = f"eraft-import-{secrets.token_hex(4)}"
     password = secrets.token_hex(32).encode()
     digest = hashlib.sha256(password).hexdigest()
-    rules = ["~*", "+set", "+cluster|slots", "+time"]
+    rules = ["~*", "+@read", "+set", "+cluster|slots", "+time"]
     if is_upgraded:
         rules += ("+@write", "+eraft.replay", "+function")
     if backup_format.format_of(nodes) > 1:  # an earlier release refuses rules for unknown commands
-        rules += ("+eraft.fill", "+eraft.once", "+del", "+function|load", "+config|get")
+        rules += (
+            "+eraft.fill",
+            "+eraft.once",
+            "+del",
+            "+renamenx",
+            "+function|load",
+            "+config|get",
+        )
     if mode == STANDALONE:
         rules.append("+eraft.stored")
     group_copies.ask_metaserver(nodes, "SETUSER", user, "reset", "on", f"#{digest}", *rules)
@@ -137,26 +190,28 @@ def _connected(
 
 
 @contextlib.contextmanager
-def _only_whole_keys(sender: CommandSender) -> Iterator[None]:
-    """If an import fails within a collection, delete that key, and name it in the error."""
+def _only_whole_keys(sender: CommandSender, new_keys: NewKeys) -> Iterator[None]:
+    """If an import fails, delete its staged keys. If that fails too, name one in the error."""
     try:
         yield
     except (EraftError, OSError, KeyboardInterrupt) as error:
-        if sender.incomplete is None:
+        if not (note := _discard_staged(sender, new_keys)):
             raise
-        note = _remove_incomplete(sender, sender.incomplete)
         if isinstance(error, KeyboardInterrupt):
             raise KeyboardInterrupt(*error.args, note) from None
         kind = ConfigError if isinstance(error, ConfigError) else CommandFailed
         raise kind(f"{error}; {note}") from error
 
 
-def _remove_incomplete(sender: CommandSender, key: bytes) -> str:
-    """Try to delete a key; return the outcome in words."""
-    name = sender.name_of(key)
+def _discard_staged(sender: CommandSender, new_keys: NewKeys) -> str:
+    """Try to delete the staged keys; return in words what may be left, "" if nothing is."""
+    if not new_keys.staged:
+        return ""
     try:
-        sender.remove(key)
+        sender.begin_clean_up()
+        new_keys.discard_staged(new_keys.staged)
     except (EraftError, KeyboardInterrupt) as error:
+        name = sender.name_of(next(iter(new_keys.staged.values())))
         why = str(error) or "interrupted"
-        return f"the key {name} may be left incomplete, without its time to live: delete it ({why})"
-    return f"the key {name} was incomplete, and has been removed"
+        return f"incomplete copies may be left, such as the key {name}: delete them ({why})"
+    return ""

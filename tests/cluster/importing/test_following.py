@@ -88,7 +88,10 @@ def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) 
     call(redis, "DEL", "a")
     for _ in range(100):
         call(redis, "SET", "b", "x" * 10_000)
+    call(moving.front, "RPUSH", "jobs", "of a client")
     status, said = moving.cut_over(redis)
+    assert (status, "add --replace" in said, call(moving.front, "LLEN", "jobs")) == (1, True, 1)
+    status, said = moving.cut_over(redis, "--replace")
     assert (status, "copy starts again" in said, call(moving.front, "KEYS", "*")) == (
         0,
         True,
@@ -101,9 +104,48 @@ def test_a_source_that_has_freed_its_backlog_is_copied_anew(moving, redis) -> No
         following.wait_for("caught up")
     migration.outlive_backlog(redis)
     call(redis, "RENAME", "a", "new")
-    status, said = moving.cut_over(redis)
+    status, said = moving.cut_over(redis, "--replace")
     assert (status, "copy starts again" in said, "without-source" in said) == (0, True, False)
     assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"new"]
+
+
+def test_a_follower_that_was_killed_in_its_snapshot_deletes_no_key_of_a_client(moving, redis):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(replayer.Replayer, "add_string", interrupt)
+        assert moving.cut_over(redis, "--follow")[0] != 0
+    call(moving.front, "RPUSH", "jobs", "of a client")
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    assert call(moving.front, "EXISTS", "a", "b", "jobs") == 3
+
+
+def interrupt(*_args: object) -> None:
+    raise KeyboardInterrupt
+
+
+def test_a_follower_empties_databases_only_if_it_is_told_to(moving, redis) -> None:
+    call(moving.front, "RPUSH", "jobs", "waiting")
+    for flags, wanted in (((), 1), (("--merge",), 2)):
+        assert moving.cut_over(redis, "--follow", *flags)[0] == wanted
+        assert call(moving.front, "KEYS", "*") == [b"jobs"]
+    assert moving.cut_over(redis, "--follow", "--replace")[0] == 0
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"a", b"b"]
+    call(moving.front, "RPUSH", "jobs", "after the cut-over")
+    assert moving.cut_over(redis, "--follow", "--replace")[0] == 1
+    assert call(moving.front, "LLEN", "jobs") == 1
+
+
+def test_a_resumed_follower_tells_its_own_libraries_from_those_of_the_cluster(moving, redis):
+    own = b"#!lua name=own\nredis.register_function('own', function() return 1 end)"
+    call(moving.front, "FUNCTION", "LOAD", own)
+    call(redis, "FUNCTION", "LOAD", LIBRARY)
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    call(redis, "FUNCTION", "LOAD", "REPLACE", LIBRARY + b"\n-- changed")
+    call(redis, "FUNCTION", "FLUSH")
+    status, said = moving.cut_over(redis)
+    assert status == 0, said
+    assert [it[1] for it in call(moving.front, "FUNCTION", "LIST")] == [b"own"]
 
 
 def reboot(moving: Moving) -> None:
@@ -116,7 +158,7 @@ def test_after_a_reboot_only_a_source_that_has_all_writes_replaces_the_copy(movi
         following.wait_for("caught up")
     reboot(moving)
     call(redis, "SET", "later", "v")
-    with moving.follow(redis) as following:
+    with moving.follow(redis, "--replace") as following:
         following.wait_for("caught up")
     reboot(moving)
     with source(moving.directory / "empty") as empty:
@@ -439,8 +481,8 @@ def test_ctrl_c_says_how_to_go_on(moving, redis) -> None:
 def test_users_are_offered_and_brought(moving, redis) -> None:
     call(redis, "ACL", "SETUSER", "worker", "on", ">secret", "~jobs:*", "+@all")
     call(redis, "ACL", "SETUSER", "picky", "on", "(+get ~a)")
-    assert "2 ACL users: add --users" in moving.run(f"redis://{redis}")[1]
-    status, said = moving.run(f"redis://{redis}", "--users")
+    assert "2 ACL users: add --users --merge" in moving.run(f"redis://{redis}")[1]
+    status, said = moving.run(f"redis://{redis}", "--users", "--merge")
     try:
         assert (status, "users imported: 1" in said, 'the user "picky"' in said) == (
             1,
@@ -457,7 +499,7 @@ def test_a_restricted_default_user_is_brought_unless_it_locks_operators_out(tmp_
     call(redis, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin", "+acl")
     where = f"app:secret@{redis}"
     with running(tmp_path / "c", "--mode", "standalone", "--nodes", 1, "--replicas", 1) as cluster:
-        words = ("import", f"redis://{where}", "--users", "--report", tmp_path / "left")
+        words = ("import", f"redis://{where}", "--users", "--merge", "--report", tmp_path / "left")
         for rules in (["off"], ["on", "resetkeys", "-@all", "+ping"]):
             call(where, "ACL", "SETUSER", "default", *rules)
             done = eraft(*words, "--dir", cluster.directory)

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 
@@ -21,6 +22,7 @@ from eraft.cli.main import main
 from eraft.tools.backup import command_sender
 from eraft.tools.backup.command_reader import BEGIN_MARK, END_MARK, Command
 from eraft.tools.cluster_client import admin
+from eraft.tools.importer.occupancy import MARKER
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster, Node, command, running
 
@@ -160,7 +162,7 @@ def test_an_export_has_every_key_once(full: Node, run: Callable[..., None], tmp_
 
 
 def test_an_import_brings_every_key(full: Node, empty: Cluster, run: Callable[..., None]) -> None:
-    run("import", f"redis://{full.client}", "--node", empty.node("n1")["admin"])
+    run("import", f"redis://{full.client}", "--merge", "--node", empty.node("n1")["admin"])
     assert keys_of(empty) == KEYS
 
 
@@ -216,7 +218,7 @@ def test_a_cut_export_leaves_no_part_of_a_collection(
     empty: Cluster, cut: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
-    assert 'the key "q" was incomplete, and has been removed' in capsys.readouterr().err
+    assert "the file is truncated; 0 keys were loaded\n" in capsys.readouterr().err
     assert not keys_of(empty)
 
 
@@ -226,14 +228,14 @@ def test_a_part_that_cannot_be_removed_is_named(
     pipeline = admin.Connection.pipeline
 
     def break_at_del(connection: admin.Connection, data: bytes, count: int) -> Any:
-        if data == command("DEL", "q"):
+        if data.startswith(b"*2\r\n$3\r\nDEL"):
             connection._socket.shutdown(socket.SHUT_RDWR)
         return pipeline(connection, data, count)
 
     monkeypatch.setattr(admin.Connection, "pipeline", break_at_del)
     monkeypatch.setattr(command_sender, "_REMOVAL_TIMEOUT_S", 0.0)
     assert main(["import", cut, "--node", empty.node("n1")["admin"]]) == 2
-    assert 'the key "q" may be left incomplete' in capsys.readouterr().err
+    assert "incomplete copies may be left, such as the key" in capsys.readouterr().err
 
 
 @pytest.mark.ci
@@ -243,4 +245,4 @@ def test_a_key_whose_first_piece_is_refused_keeps_its_value(empty: Cluster, tmp_
         command("SET", "q", "old") + command("ERAFT.FILL", "q", "zset", 0, "MORE", "nan", "a")
     )
     assert main(["import", str(path), "--node", where]) == 1
-    assert keys_of(empty) == {b"q": b"old"}
+    assert keys_of(empty) == {b"q": b"old", MARKER: ANY}

@@ -39,6 +39,8 @@ class Importing:
         cluster: Any = SimpleNamespace(
             destination=lambda: Destination(self.target, mode, *databases),
             check_fit=lambda _load: None,
+            make_room=lambda *_: None,
+            existing=None,
         )
         destination, _ = file_import.load(str(self.path), cluster)
         return "\n".join(destination.left.lines())

@@ -17,6 +17,7 @@ from eraft.tools.dev.directives import Directive, Report
 from eraft.tools.dev.redis_settings import RedisSettings
 from eraft.tools.importer import file_import, redis_files
 from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.occupancy import Existing
 from eraft.tools.importer.redis_files import Kind
 from eraft.tools.importer.soundness import files
 from eraft.tools.importer.soundness.flaws import Waiver
@@ -88,13 +89,13 @@ OLD, OLDER = SAVED - 90 * DAY, SAVED - 100 * DAY
     [
         # The append-only file was switched off long ago.
         (OLDER, OLD, "in place", DUMP, "refused", "ok"),
-        (OLDER, OLD, "copied", "either", "warned", "warned"),
+        (OLDER, OLD, "copied", "either", "warned", "refused"),
         (OLDER, OLD, "copied, noted", DUMP, "refused", "ok"),
         (OLDER, None, "copied", DUMP, "refused", "ok"),
         # It has writes after the dump.
         (OLDER, SAVED + 60, "in place", LOG, "ok", "refused"),
         (OLDER, SAVED + 60, "copied, noted", LOG, "ok", "refused"),
-        (OLDER, SAVED + 60, "reset", "either", "warned", "warned"),
+        (OLDER, SAVED + 60, "reset", "either", "warned", "refused"),
         (SAVED + 1, SAVED + 60, "copied", LOG, "ok", "refused"),
         (SAVED + 1, SAVED + 60, "reset", LOG, "ok", "refused"),
         (SAVED, SAVED + 300, "in place", LOG, "ok", "refused"),
@@ -177,12 +178,19 @@ def test_an_append_only_file_with_other_names_is_found(tmp_path) -> None:
     assert chosen(tmp_path) == "aof/jobs.manifest"
 
 
-def loaded(path: Path, *waivers: Waiver) -> int:
+def load(path: Path, *waivers: Waiver, existing: Existing | None = None) -> Destination:
     target: Any = Target()
     cluster: Any = SimpleNamespace(
-        destination=lambda: Destination(target, "cluster"), check_fit=lambda _load: None
+        destination=lambda: Destination(target, "cluster"),
+        check_fit=lambda _load: None,
+        make_room=lambda *_: None,
+        existing=existing,
     )
-    return file_import.load(str(path), cluster, waivers)[0].keys
+    return file_import.load(str(path), cluster, waivers)[0]
+
+
+def loaded(path: Path, *waivers: Waiver) -> int:
+    return load(path, *waivers).keys
 
 
 def test_a_stale_file_is_refused_until_the_flag_is_given(tmp_path, capsys) -> None:
@@ -204,13 +212,14 @@ def test_an_old_dump_gets_a_warning_whenever_it_was_copied(tmp_path, capsys) -> 
         assert ("has no write after" in capsys.readouterr().err) == (time_s == OLD)
 
 
-def test_an_append_only_file_that_cannot_be_read_is_not_passed_over(tmp_path, capsys) -> None:
+def test_an_append_only_file_that_cannot_be_read_is_not_passed_over(tmp_path) -> None:
     leave_files(tmp_path, OLDER, SAVED + 60, "in place")
     (tmp_path / LOG).unlink()
     assert chosen(tmp_path) == "either"
     with pytest.raises(ConfigError, match="no manifest of them"):
         loaded(tmp_path / "appendonlydir")
-    assert (loaded(tmp_path / DUMP), "may lack writes" in capsys.readouterr().err) == (1, True)
+    with pytest.raises(ConfigError, match="add --allow-stale; 0 keys were loaded"):
+        loaded(tmp_path / DUMP)
 
 
 @pytest.mark.parametrize("name", ["dump.rdb", "appendonly.aof", "x.manifest", "Copy of DATA"])
@@ -225,7 +234,7 @@ def test_an_append_only_file_that_cannot_be_read_is_not_passed_over(tmp_path, ca
         (admin.encode("FUNCTION", "LOAD", "code") + WRITES, Kind.COMMANDS),
         (MANIFEST, Kind.MANIFEST),
         (
-            (b"# restored\n" + MANIFEST).decode().replace("\n", "\r\n").encode("utf-16"),
+            (b"# restored\n" + MANIFEST).decode().replace("\n", "\r\n").encode("utf-8-sig"),
             Kind.MANIFEST,
         ),
     ],
@@ -236,6 +245,13 @@ def test_a_file_is_known_by_its_content(tmp_path, name, data, kind) -> None:
     write(tmp_path / "temp-123.rdb", snapshot(NOW))
     write(tmp_path / "redis.log", b"1:M Ready to accept connections\n")
     assert (redis_files.kind_at(path), files.choose(tmp_path)) == (kind, path)
+
+
+def test_a_manifest_in_utf_16_is_named_with_the_cause(tmp_path) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    write(tmp_path / LOG, MANIFEST.decode().encode("utf-16"))
+    with pytest.raises(ConfigError, match=r"a\.aof\.manifest .* UTF-16 .* save it as UTF-8"):
+        loaded(tmp_path / "appendonlydir")
 
 
 def test_a_part_is_known_by_its_content_or_its_manifest(tmp_path) -> None:
@@ -258,7 +274,7 @@ def test_the_time_inside_the_dump_of_each_version_is_found(path, tmp_path) -> No
 
 @pytest.mark.system
 @pytest.mark.parametrize("version", SERVERS)
-def test_the_file_of_one_master_gets_a_warning(tmp_path, version, capsys) -> None:
+def test_the_file_of_one_master_is_no_whole_import(tmp_path, version, capsys) -> None:
     keys = [key for n in range(300) if hashing.bucket_of((key := f"queue:{n}").encode()) < 5461]
     (home := tmp_path / "master").mkdir()
     with redis_server(home, program=SERVERS[version]) as redis:
@@ -267,10 +283,13 @@ def test_the_file_of_one_master_gets_a_warning(tmp_path, version, capsys) -> Non
             (tmp_path / name).mkdir()
             shutil.copy(home / DUMP, tmp_path / name)
     for path, is_known in (("master", True), ("many", True), ("few", version != "7.0")):
-        loaded(tmp_path / path)
+        assert bool(load(tmp_path / path).left.lines()) == is_known
+        assert not load(tmp_path / path, Waiver.PARTIAL).left.lines()
+        assert not load(tmp_path / path, existing=Existing.MERGE).left.lines()
         assert ("one master of a Redis Cluster" in capsys.readouterr().err) == is_known
 
 
 def test_the_keys_of_a_standalone_redis_get_no_such_warning(tmp_path, capsys) -> None:
-    loaded(write(tmp_path / DUMP, rdb(*(string(b"queue:%d" % n) for n in range(100)))))
+    dump = write(tmp_path / DUMP, rdb(*(string(b"queue:%d" % n) for n in range(100))))
+    assert not load(dump).left.lines()
     assert not capsys.readouterr().err

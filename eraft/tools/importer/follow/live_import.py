@@ -40,6 +40,7 @@ from eraft.tools.importer.follow.cut_over import CutOver
 from eraft.tools.importer.follow.replica_link import ReplicaLink
 from eraft.tools.importer.follow.spool import Progress, Spool
 from eraft.tools.importer.left_behind import Reason
+from eraft.tools.importer.occupancy import Existing
 from eraft.tools.importer.rdb import loading
 from eraft.tools.importer.replay.checkpoints import Failure
 from eraft.tools.importer.replay.command_stream import CommandStream
@@ -121,6 +122,9 @@ class LiveImport:
         self._make_replayer = target.replayer
         self.replayer = target.replayer()
         self._how_to_end = how_to_end
+        self._replaces = target.existing is Existing.REPLACE
+        self._has_begun = False
+        """Whether this process has begun the run, so that the copy was never left alone."""
         self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
         """The run that was already cut over before this process waited for the lock, or None."""
         self._bar = ProgressBar("import")
@@ -153,11 +157,13 @@ class LiveImport:
             is_resumed = False
         if not is_resumed and not may_begin:
             raise self._no_run()
-        if is_resumed and self._progress.offset >= 0:
+        if not is_resumed:
+            check_source(self._server, self._bar.say)
+            self._begin()
+        elif self._progress.offset >= 0:
             self._bar.say(f"resuming from offset {self._progress.offset}")
         else:
-            check_source(self._server, self._bar.say)
-            self._begin(keeps_files=is_resumed)
+            self._bar.say("resuming with the snapshot")
         while True:
             try:
                 with ReplicaLink(self._server, self._spool) as link:
@@ -169,11 +175,11 @@ class LiveImport:
                     "the source no longer has the missed writes, so the copy starts again. To"
                     f" prevent that: {_LARGER_BACKLOG} repl-backlog-ttl 0"
                 )
-                self._begin(keeps_files=False)
+                self._begin()
             except (CommandFailed, KeyboardInterrupt):
                 if not self._spool.history:  # nothing is copied, so the checkpoints need not stay
                     self._sender.begin_clean_up()
-                    self.replayer.checkpoints.discard()
+                    self.replayer.checkpoints.finish()
                 raise
         self._finish()
 
@@ -260,6 +266,7 @@ class LiveImport:
         self._progress = progress
         replayer.select(progress.database)
         replayer.left.notes.update(progress.notes)
+        replayer.own_libraries.keep_only([it.encode("latin-1") for it in progress.own_libraries])
         replayer.claimed = {(number, key.encode("latin-1")) for number, key in progress.claimed}
         replayer.spoiled = {
             (number, key.encode("latin-1")): Reason(*why) for number, key, *why in progress.spoiled
@@ -271,15 +278,23 @@ class LiveImport:
         replayer.recall(losses, progress.offset)
         return True
 
-    def _begin(self, *, keeps_files: bool) -> None:
-        """Empty the databases of this run, and begin a new run. `keeps_files` reuses the spool."""
-        if not keeps_files:
-            self._spool.clear()
-        self.replayer.checkpoints.discard()
+    def _begin(self) -> None:
+        """Empty the databases of this run, and begin a new run."""
+        checkpoints = self.replayer.checkpoints
+        if not (self._has_begun or self._replaces) and (keys := checkpoints.count_own()):
+            raise CommandFailed(
+                "the earlier import cannot be resumed, and its databases have"
+                f" {counted(keys, 'key')}. Clients may have written some since. To delete them all"
+                f" and copy the source again, add {Existing.REPLACE}"
+            )
+        self._spool.clear()
+        checkpoints.discard()
         self.replayer = self._make_replayer()
         self._progress = Progress(secrets.token_hex(8), self._progress.only)
-        self._spool.save(self._progress)
-        self.replayer.checkpoints.begin(self.replayer.tags.values(), self._progress.run)
+        self._save(self._progress.offset)
+        tags = self.replayer.tags.values()
+        self.replayer.checkpoints.begin(tags, self._progress.run, replaces=self._replaces)
+        self._has_begun = True
 
     def _save(self, offset: int) -> None:
         progress = self._progress
@@ -288,6 +303,7 @@ class LiveImport:
         progress.database = replayer.database
         progress.losses = [it for it in progress.losses if it[0] > offset]
         progress.notes = sorted(replayer.left.notes)
+        progress.own_libraries = [it.decode("latin-1") for it in replayer.own_libraries.codes]
         progress.claimed = [(number, key.decode("latin-1")) for number, key in replayer.claimed]
         progress.spoiled = [
             (number, key.decode("latin-1"), *why) for (number, key), why in replayer.spoiled.items()

@@ -79,6 +79,8 @@ class Progress:
     """Remarks about data that is not imported, other than whole keys."""
     remarks: list[str] = field(default_factory=list)
     """Remarks on the cut-over, which both commands print. Unlike notes, they report no loss."""
+    own_libraries: list[str] = field(default_factory=list)
+    """The names of the cluster's function libraries that have not come from the source."""
     is_cut_over: bool = False
     """Whether only the checkpoints are left to be removed."""
     keys: int | None = None

@@ -89,10 +89,13 @@ class Checkpoints:
         """By database: the end of the last write that was added."""
         self._batches: defaultdict[int, _Batch] = defaultdict(_Batch)
 
-    def begin(self, tags: Iterable[bytes], run: str) -> None:
-        """Begin a run in the databases with these tags; CommandFailed unless they are empty."""
+    def begin(self, tags: Iterable[bytes], run: str, *, replaces: bool = False) -> None:
+        """Begin a run in the databases with these tags, which must be empty unless `replaces`."""
         databases = [TAGS.index(it) for it in tags]
         for database in databases:
+            if replaces:
+                checkpoint = self._read(database).checkpoint
+                self._request(database, checkpoint, b"", [admin.encode("FLUSHDB")])
             self._refuse_keys(database)
         self.run = run
         self.offsets = dict.fromkeys(databases, _IN_SNAPSHOT)
@@ -105,13 +108,13 @@ class Checkpoints:
         if self._read(database).checkpoint:
             raise CommandFailed(
                 f"database {database} of the cluster has keys of a running or abandoned import. To"
-                " start again, stop that import and empty the cluster: FLUSHALL"
+                " start again, stop that import and add --replace, which deletes them"
             )
         if keys := self.count(database):
             raise CommandFailed(
                 f"database {database} of the cluster has {counted(keys, 'key')}, but this import"
-                " needs empty databases. Empty it (FLUSHDB), or choose another with"
-                " --database N --into M"
+                " needs empty databases. Choose another with --database N --into M, or add"
+                " --replace, which first empties each database that is imported"
             )
 
     def resume(self, tags: Iterable[bytes], run: str) -> bool:
@@ -148,6 +151,10 @@ class Checkpoints:
             while (value := self._read(database).checkpoint).startswith(own):
                 self._request(database, value, b"", [admin.encode("FLUSHDB")])
             del self._values[database]
+
+    def count_own(self) -> int:
+        """Return how many keys `discard` would delete."""
+        return sum(map(self.count, self._values))
 
     def count(self, database: int) -> int:
         """Return how many keys a database has, with the expired ones and without its checkpoint."""

@@ -30,6 +30,7 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.left_behind import TOO_LARGE, Reason
+from eraft.tools.importer.redis_collections import as_dict
 from eraft.tools.importer.replay import refusals
 from eraft.tools.importer.replay.checkpoints import Checkpoints, Failure
 from eraft.tools.importer.replay.command_stream import Write
@@ -204,19 +205,35 @@ class Replayer(Destination):
         )
 
     def _function(self, args: list[bytes]) -> None:
-        """Change the libraries in a way that can be repeated."""
+        """Change the libraries in a way that can be repeated, and keep the cluster's own ones."""
         self._count(args)
         action = args[1].upper() if args[1:] else b""
-        if action == b"LOAD":
-            self.add_library(args[-1])
-            return
-        if action == b"RESTORE" and [it.upper() for it in args[3:]] != [b"FLUSH"]:
-            args = [*args[:3], b"REPLACE"]
+        own = self.own_libraries.codes
+        policy = b"".join(args[3:]).upper()
         try:
-            self.checkpoints.request(encode(args))
+            if action == b"LOAD":
+                self.add_library(args[-1])
+            elif action == b"FLUSH" and own:
+                self._delete_libraries()
+            elif action == b"RESTORE" and own:
+                if policy == b"FLUSH":
+                    self._delete_libraries()
+                # APPEND refuses to replace a library with other code.
+                self.checkpoints.request(encode([*args[:3], b"APPEND"]))
+            elif action == b"RESTORE" and policy != b"FLUSH":
+                self.checkpoints.request(encode([*args[:3], b"REPLACE"]))
+            elif action != b"DELETE" or args[-1] not in own:
+                self.checkpoints.request(encode(args))
         except admin.Refused as error:
             if action != b"DELETE" or str(error).startswith("NOPERM"):
                 self.left.notes.add(f"FUNCTION {escaped(action)}, which eraft refused: {error}")
+
+    def _delete_libraries(self) -> None:
+        """Delete the libraries that have come from the source."""
+        listed = self.checkpoints.request(admin.encode("FUNCTION", "LIST"))
+        names = {as_dict(it)[b"library_name"] for it in listed}
+        for name in names - self.own_libraries.codes.keys():
+            self._function([b"FUNCTION", b"DELETE", name])
 
     def _empty(self, databases: Iterable[int]) -> None:
         for database in self.tags.keys() & databases:

@@ -139,7 +139,8 @@ def _against_logs(dump: Path, saved: _Moment) -> Iterator[Flaw]:
         if written.earliest_s > saved.latest_s:
             yield Flaw(Waiver.STALE, what, "import the append-only file, which is newer")
         elif written.latest_s > saved.earliest_s:
-            yield Flaw(None, what, "if Redis ran with `appendonly yes`, the dump may lack writes")
+            advice = "if Redis ran with `appendonly yes`, import the append-only file instead"
+            yield Flaw(Waiver.STALE, what, advice)
 
 
 def _against_dumps(log: Path, kind: Kind) -> Iterator[Flaw]:

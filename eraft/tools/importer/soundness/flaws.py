@@ -16,6 +16,7 @@ class Waiver(StrEnum):
 
     PARTIAL = "--allow-partial"
     STALE = "--allow-stale"
+    INEXACT = "--allow-inexact"
 
 
 class Flaw(NamedTuple):

@@ -1,6 +1,6 @@
 """The signs that a file has the keys of only one master of a Redis Cluster.
 
-A user who imports only that file would miss the other masters' keys, so `file_import.py` warns.
+A user who imports only that file would miss the other masters' keys, so `file_import.py` fails.
 """
 
 from __future__ import annotations
