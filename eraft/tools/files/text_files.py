@@ -2,37 +2,16 @@
 
 from __future__ import annotations
 
-import codecs
 import os
 import re
 from typing import Final
 
 from eraft.errors import ConfigError
 
-_ENCODINGS: Final = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),  # before UTF-16, whose mark is its beginning
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 _SAVE: Final = "save the file with the encoding UTF-8"
 _VARIABLE: Final = re.compile(r"\$(\w+|\{[^}]*\})", re.ASCII)
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _WINDOWS = re.compile(r"[A-Za-z]:[\\/]")
-
-
-def as_utf8(data: bytes) -> bytes:
-    """Return text without its byte order mark, in UTF-8, if it has a mark of `_ENCODINGS`.
-
-    Notepad and PowerShell write such files. Text that is invalid in that encoding stays unchanged.
-    """
-    for mark, encoding in _ENCODINGS:
-        if data.startswith(mark):
-            try:
-                return data.removeprefix(mark).decode(encoding).encode()
-            except UnicodeError:
-                return data
-    return data
 
 
 def decoded(data: bytes, file: str) -> str:
