@@ -130,16 +130,7 @@ class Connection:
             raise Unreachable(f"{self.where}: {why}") from error
 
     def _log_in(self) -> None:
-        login = self._login
-        try:
-            self.call("AUTH", login.user, login.password)
-        except Refused:
-            # A password file with a byte order mark can be read with or without that mark.
-            other = login.other_password
-            if not other:
-                raise
-            self.call("AUTH", login.user, other)
-            login.keep(other)
+        self.call("AUTH", self._login.user, self._login.password)
 
     def __enter__(self) -> Self:
         return self
