@@ -40,8 +40,8 @@ class Masters:
     def check(self) -> None:
         """Mark all connections as outdated after a change by which a client could miss a group.
 
-        If a node has become a master, the client does not ask it. If this node has lost buckets, the
-        client may have asked their new master before that took over.
+        If a node has become a master, the client does not ask it. If this node has lost buckets,
+        the client may have asked their new master before that took over.
         """
         router = self._router
         if router.standalone:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from eraft import features, limits
+from eraft import databases, features, limits
 from eraft.shardkv.errors import is_limit_error, limit_error, refusal
 from tests.compat.recorded import admitted, once
 from tests.shardkv.group import Group
@@ -12,7 +12,7 @@ from tests.sim.opening import opened
 LONG_NAME = "n" * (limits.CONSUMER_NAME_BYTES + 1)
 
 
-@pytest.mark.parametrize("standalone", [False, True], ids=["cluster", "standalone"])
+@pytest.mark.parametrize("mode", databases.MODES)
 @pytest.mark.parametrize(
     "command",
     [
@@ -27,9 +27,9 @@ LONG_NAME = "n" * (limits.CONSUMER_NAME_BYTES + 1)
     ids=lambda it: str(it[:12]),
 )
 def test_a_limit_has_its_own_code_also_when_the_request_is_repeated(
-    command: str, standalone: bool
+    command: str, mode: str
 ) -> None:
-    world = opened(standalone=standalone)
+    world = opened(mode=mode)
     client = world.connect(world.leader(1))
     client.ask("XADD s 1 f v")
     assert [client.ask(command)[:9] for _ in range(2)] == [b"-REFUSED "] * 2
