@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Annotated, Final
 
 from eraft import limits, schema
-from eraft.errors import ProtocolError
+from eraft.errors import ProtocolError, TooManyAccounts
 
 
 def read_text(value: object, where: str) -> str:
@@ -78,8 +78,23 @@ def joined(
                 raise ProtocolError(f"Function {function.name} already exists")
             names.add(function.name.lower())
     if len(libraries) > limits.LIBRARIES:
-        raise ProtocolError(f"there are {limits.LIBRARIES} libraries, and can be no more")
+        raise TooManyAccounts(f"there are {limits.LIBRARIES} libraries, and can be no more")
     found = tuple(libraries[name] for name in sorted(libraries))
     if len(schema.dumps(found)) > limits.LIBRARIES_SIZE_BYTES:
-        raise ProtocolError(f"all libraries have {limits.LIBRARIES_SIZE_BYTES} bytes at most")
+        raise TooManyAccounts(f"all libraries have {limits.LIBRARIES_SIZE_BYTES} bytes at most")
     return found
+
+
+def clashing(known: Libraries, new: Libraries) -> list[LibraryRecord]:
+    """Return the known libraries that cannot stay beside the new ones, for a name of theirs."""
+    libraries = {library.name for library in new}
+    functions = {it.name.lower() for library in new for it in library.functions}
+    return [
+        library
+        for library in known
+        if library not in new
+        and (
+            library.name in libraries
+            or any(it.name.lower() in functions for it in library.functions)
+        )
+    ]

@@ -105,6 +105,24 @@ def test_a_backup_of_a_cluster_in_use_brings_everything_back(
     acl(client, "DELUSER", "app")
 
 
+def test_a_restore_replaces_only_the_libraries_that_clash_and_names_them(
+    cluster: Cluster, empty: Cluster, tmp_path: Path
+) -> None:
+    with cluster.client() as client:
+        client.flushall()
+        client.function_load(LIBRARY, replace=True)
+        ok("backup", "create", tmp_path / "b", "--dir", cluster.directory)
+        client.function_delete("reading")
+    with empty.wire() as wire:
+        for own in (LIBRARY.replace("reading", "rival"), LIBRARY.replace("read", "other")):
+            assert wire.ask("FUNCTION", "LOAD", own).startswith(b"$")
+        restored = eraft("backup", "restore", tmp_path / "b", "--dir", empty.directory)
+        assert restored.returncode == 0
+        assert restored.stderr == 'eraft: the backup replaces the function library "rival"\n'
+        assert wire.ask("FCALL", "other", 1, "k") == wire.ask("FCALL", "read", 1, "k") == b"$-1\r\n"
+        assert wire.ask("FUNCTION", "LIST", "LIBRARYNAME", "rival") == b"*0\r\n"
+
+
 @pytest.mark.system
 def test_a_cluster_serves_nobody_until_its_backup_is_restored(
     cluster: Cluster, empty: Cluster, tmp_path: Path

@@ -7,9 +7,12 @@ A user is *open* if it lets clients in without a password. A cluster is *protect
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from eraft.metaserver.users import DEFAULT, FIRST_USER, Accounts, User
 from eraft.quoting import shown
+
+_AS_OPEN: Final = "as it needs no password in the backup"
 
 
 def preserved(backup: Accounts, own: Accounts) -> tuple[Accounts, list[str]]:
@@ -21,7 +24,7 @@ def preserved(backup: Accounts, own: Accounts) -> tuple[Accounts, list[str]]:
         users[name], what = _user(user, own.users.get(name), is_protected=is_protected)
         if users[name] != user:
             label = shown(name.encode("latin-1"))
-            notes.append(f"the user {label} {what}, as it needs no password in the backup")
+            notes.append(f"the user {label} {what}")
     taken = replace(backup, users=users)
     if is_protected and own.sentinel_login and not backup.sentinel_login:
         taken = replace(taken, sentinel_login=True)
@@ -33,11 +36,13 @@ def _user(restored: User, own: User | None, *, is_protected: bool) -> tuple[User
     """Return the user that the cluster gets, and how it differs from `restored` if it does."""
     if own is None:
         if restored.is_open and is_protected:
-            return replace(restored, enabled=False), "is switched off"
+            return replace(restored, enabled=False), f"is switched off, {_AS_OPEN}"
     elif restored.is_open and own != FIRST_USER:
-        return own, "keeps the login and the rights that it has in this cluster"
+        return own, f"keeps the login and the rights that it has in this cluster, {_AS_OPEN}"
     elif restored.any_password and not own.any_password:
         # The backup switches the user off. Without its passwords, a later `on` would open it.
         closed = replace(restored, any_password=False, passwords=own.passwords)
-        return closed, "is switched off, but keeps the passwords that it has in this cluster"
+        return closed, f"is switched off, but keeps the passwords that it has here, {_AS_OPEN}"
+    elif restored.enabled and not own.enabled:
+        return replace(restored, enabled=False), "stays switched off, as it is in this cluster"
     return restored, ""

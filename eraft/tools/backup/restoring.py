@@ -25,9 +25,10 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
-from eraft import features
+from eraft import features, quoting
 from eraft.errors import EraftError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
+from eraft.metaserver.libraries import clashing
 from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.quoting import counted
@@ -326,8 +327,10 @@ def restore(
         for commands in batches:
             sender.send(commands)
         if (in_backup := users()) is not None:
-            accounts, replaced = announce(nodes, in_backup)
-            for name in replaced:
+            accounts, settings, libraries = announce(nodes, in_backup)
+            for library in libraries:
+                through_elections(partial(sender.call, "FUNCTION", "DELETE", library))
+            for name in settings:
                 # `_restore_accounts` skips default values, so the old sizes are cleared here.
                 if name in _SIZES:
                     through_elections(partial(sender.call, "CONFIG", "SET", name, ""))
@@ -359,11 +362,16 @@ def check_settings(nodes: Nodes, restored: Accounts) -> None:
             )
 
 
-def announce(nodes: Nodes, in_backup: Accounts) -> tuple[Accounts, list[bytes]]:
-    """Say what the cluster keeps against a backup, and which of its own settings it loses.
+class Replacement(NamedTuple):
+    """The users, functions and settings to restore, and what of the cluster's own has to go."""
 
-    Return the users and settings to restore, and the names of the settings that they replace.
-    """
+    accounts: Accounts
+    settings: list[bytes]
+    libraries: list[bytes]
+
+
+def announce(nodes: Nodes, in_backup: Accounts) -> Replacement:
+    """Say what the cluster keeps against a backup, and which settings and libraries it loses."""
     own = group_copies.copy_accounts(nodes)
     restored, notes = protection.preserved(in_backup, own)
     replaced = []
@@ -373,19 +381,19 @@ def announce(nodes: Nodes, in_backup: Accounts) -> tuple[Accounts, list[bytes]]:
             replaced.append(name)
             change = f'{name.decode()} from "{shown(old)}" to "{shown(new)}"'
             notes.append(f"the backup changes {change}")
+    libraries = [it.name.encode("latin-1") for it in clashing(own.libraries, restored.libraries)]
+    notes += (f"the backup replaces the function library {quoting.shown(it)}" for it in libraries)
     for note in notes:
         progress_line.clear()
         print(f"eraft: {note}", file=sys.stderr)
-    return restored, replaced
+    return Replacement(restored, replaced, libraries)
 
 
 def _restore_accounts(
     accounts: Accounts, sender: CommandSender, operator: admin.Connection
 ) -> None:
-    if accounts.libraries:
-        through_elections(lambda: sender.call("FUNCTION", "FLUSH"))
-        for library in accounts.libraries:
-            sender.load_library(library.code.encode("latin-1"))
+    for library in accounts.libraries:
+        sender.load_library(library.code.encode("latin-1"))
     for it in CLUSTER_SETTINGS.values():
         if (value := getattr(accounts, it.attribute)) != it.default:
             through_elections(partial(sender.call, "CONFIG", "SET", it.name.decode(), shown(value)))

@@ -32,6 +32,7 @@ def test_no_user_loses_its_protection(name):
         assert old.is_open or not new.is_open
         assert old.any_password or not new.any_password
         assert backup.users[name].enabled or not new.enabled
+        assert old.enabled or not new.enabled
         assert len(notes) == (taken != backup)
         assert all(f'the user "{name}" ' in it for it in notes)
 
