@@ -93,6 +93,9 @@ def test_each_command_warns_if_a_lost_group_may_have_a_queue_of_the_same_name(
         ):
             assert main(["queues", *words, *directory]) == 0
             assert f"some queues of group {lost} may be missing" in capsys.readouterr().err
+        assert main(["queues", "watch", "elsewhere", *directory]) == 1
+        assert "cannot be found now: give --database" in capsys.readouterr().err
+        assert main(["queues", "watch", "elsewhere", "--database", "0", *directory]) == 0
 
 
 def test_a_list_waits_until_all_groups_are_searched(answering, monkeypatch, capsys) -> None:

@@ -24,6 +24,7 @@ from eraft.jobs.sources import State
 from eraft.tools.cluster_client import config_table, status_report
 from eraft.tools.cluster_client.nodes import mode_of
 from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.failures import CommandFailed
 
 TEXT = """
 Lists the job queues, one row for each queue as its library means it. eraft finds the queues
@@ -173,11 +174,16 @@ def _no_queues(usage: Status) -> str:
 
 def _watch(args: argparse.Namespace) -> int:
     nodes = named_nodes(args)
-    queues = lookup.matching(lookup.ask_usage(nodes), args)
+    usage = lookup.ask_usage(nodes)
+    queues = lookup.matching(usage, args)
     if len({it["database"] for it in queues}) > 1:
         raise lookup.ambiguous(args, queues)
     database = args.database or (queues[0]["database"] if queues else 0)
     standalone = mode_of(nodes) == STANDALONE
+    if standalone and not queues and args.database is None and usage["unsearched_groups"]:
+        raise CommandFailed(
+            f"the database of {quoting.shown(args.queue)} cannot be found now: give --database"
+        )
     if database and not standalone:
         raise ConfigError("--database: in cluster mode there is only database 0")
     raw = args.queue
