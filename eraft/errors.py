@@ -30,6 +30,10 @@ class ProtocolError(EraftError):
     """A client or another node has violated the protocol."""
 
 
+class TooManyAccounts(ProtocolError):
+    """The users or the function libraries would exceed one of eraft's limits."""
+
+
 class FrameTooLarge(ProtocolError):
     """A frame or command announces more bytes than the limit."""
 

@@ -18,7 +18,7 @@ from typing import Annotated, Any, Final
 import orjson
 
 from eraft import limits, schema
-from eraft.errors import ProtocolError
+from eraft.errors import ProtocolError, TooManyAccounts
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, ClusterSettings
 from eraft.metaserver.libraries import Libraries, LibraryRecord, Text, joined
 
@@ -125,7 +125,7 @@ class User:
         for rule in rules:
             user = _changed(user, rule)
         if len(schema.dumps(user)) > limits.USER_SIZE_BYTES:
-            raise ProtocolError(f"a user has rules of at most {limits.USER_SIZE_BYTES} bytes")
+            raise TooManyAccounts(f"a user has rules of at most {limits.USER_SIZE_BYTES} bytes")
         return user
 
 
@@ -254,12 +254,14 @@ class Accounts(ClusterSettings):
         """Return the accounts after ACL SETUSER; ProtocolError says why that is refused."""
         user = self.users.get(name, User()).changed(rules)
         if name not in self.users and len(self.users) >= limits.USERS:
-            raise ProtocolError(f"there are {limits.USERS} users, and can be no more")
+            raise TooManyAccounts(f"there are {limits.USERS} users, and can be no more")
         users = dict(sorted({**self.users, name: user}.items()))
         changed = replace(self, revision=self.revision + 1, users=users)
         without_libraries = replace(changed, libraries=(), deleted_library="")
         if len(without_libraries.to_json()) > limits.USERS_SIZE_BYTES:
-            raise ProtocolError(f"all users have rules of {limits.USERS_SIZE_BYTES} bytes at most")
+            raise TooManyAccounts(
+                f"all users have rules of {limits.USERS_SIZE_BYTES} bytes at most"
+            )
         return changed
 
     def without(self, names: Iterable[str]) -> "Accounts":

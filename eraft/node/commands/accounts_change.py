@@ -12,11 +12,13 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
+from eraft.errors import ProtocolError, TooManyAccounts
 from eraft.metaserver.operation_kinds import AccountsChange
+from eraft.metaserver.users import Accounts
 from eraft.node.commands.context import Later, ServerContext
 from eraft.node.replica.proposals import OUTCOME_UNKNOWN
 from eraft.node.table.meta_client import NO_METASERVER
-from eraft.shardkv.errors import printable
+from eraft.shardkv.errors import printable, refusal, without_code
 
 _OUTCOME_UNKNOWN = resp.ReplyError(b"%b: %b" % (OUTCOME_UNKNOWN, NO_METASERVER.encode()))
 
@@ -32,13 +34,24 @@ def change(
             if answer.get("error") == NO_METASERVER:
                 answer_with(_OUTCOME_UNKNOWN)
             elif "error" in answer:
-                answer_with(refused(str(answer["error"])))
+                reply_error = refused(str(answer["error"]))
+                is_limit = _exceeds_limit(operation, context.authenticator.copy)
+                answer_with(refusal(without_code(reply_error)) if is_limit else reply_error)
             else:
                 answer_with(reply(answer["ok"]))
 
         context.authenticator.change(operation, answered)
 
     return Later(begin)
+
+
+def _exceeds_limit(operation: AccountsChange, accounts: Accounts) -> bool:
+    """Return whether a change fails at a limit. The metaserver's own answer is only a text."""
+    try:
+        operation.change(accounts)
+    except ProtocolError as error:
+        return isinstance(error, TooManyAccounts)
+    return False
 
 
 def change_all(

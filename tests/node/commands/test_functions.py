@@ -213,7 +213,7 @@ def test_libraries_are_refused_that_are_too_large(monkeypatch) -> None:
     client = world.connect(world.others(world.leader(0))[0])
     assert ask(world, client, "FUNCTION", "LOAD", library("a", "f") + large) == b"$1\r\na\r\n"
     reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + large)
-    assert b" bytes at most" in reply
+    assert reply.startswith(b"-REFUSED ") and b" bytes at most" in reply
     escaped = "\n--" + '"' * (limits.LIBRARIES_SIZE_BYTES - 1000)  # too large only as a request
     reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + escaped)
     assert b"at most %d" % (limits.LIBRARIES_SIZE_BYTES + limits.META_REQUEST_BYTES) in reply
