@@ -48,7 +48,8 @@ class SmallCaches(Eraft):
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name
-        self._run("start", "--groups", "1", "--cache-bytes", str(limits.MIN_CACHE_BYTES))
+        cache = "--cache-bytes", str(limits.MIN_CACHE_BYTES)
+        self._run("start", "--groups", "1", "--mode", "cluster", *cache)
         self._check_build()
 
     def drop_files(self) -> None:

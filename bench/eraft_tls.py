@@ -24,7 +24,7 @@ class EraftWithTls(Eraft):
         self.login = certificates.make(certs)
         ca, cert, key = certificates.files(certs, certificates.MACHINES[0])
         tls = "--tls-only", "--tls-ca", ca, "--tls-cert", cert, "--tls-key", key
-        self._run("start", "--nodes", "3", "--groups", str(self._groups), *tls)
+        self._run("start", "--nodes", "3", "--groups", str(self._groups), "--mode", "cluster", *tls)
         self._check_build()
 
     def _entries(self) -> list[NodeEntry]:

@@ -52,7 +52,7 @@ class OneNode(Compacting):
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name
-        self._run("start", "--nodes", "1", "--groups", "1", "--replicas", "1")
+        self._run("start", "--nodes", "1", "--groups", "1", "--replicas", "1", "--mode", "cluster")
         self._check_build()
 
 

@@ -323,7 +323,7 @@ class Eraft:
 
     def start(self, directory: Path) -> None:
         self._directory = directory / self.name
-        self._run("start", "--nodes", "3", "--groups", str(self._groups))
+        self._run("start", "--nodes", "3", "--groups", str(self._groups), "--mode", "cluster")
         self._check_build()
 
     def _check_build(self) -> None:

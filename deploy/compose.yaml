@@ -1,10 +1,10 @@
 # Three machines of eraft on one host, for clients on that host: see docs/deploy/compose.md.
-# Most applications need standalone mode, and then connect to redis://127.0.0.1:6379/0:
+# Start them, and connect to redis://127.0.0.1:6379/0:
 #
-#   export COMPOSE_FILE=deploy/compose.yaml ERAFT_MODE=standalone
+#   export COMPOSE_FILE=deploy/compose.yaml
 #   docker compose up --wait
 #
-# Without ERAFT_MODE, a new cluster is a Redis Cluster. `--profile monitoring` adds Prometheus and Grafana.
+# With ERAFT_MODE=cluster, a new cluster is a Redis Cluster. `--profile monitoring` adds Prometheus and Grafana.
 # There is neither TLS nor a password, so the ports are published only at 127.0.0.1.
 name: eraft
 

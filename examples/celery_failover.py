@@ -1,6 +1,6 @@
 """Celery with its default settings, while first the leader is killed, and then the worker's node.
 
-    eraft cluster start --dir ./try --mode standalone
+    eraft cluster start --dir ./try
     python examples/celery_failover.py ./try
 
 The program starts a worker at one follower, and sends tasks through the other. Of the leader's
@@ -35,7 +35,7 @@ def find_nodes(directory: Path) -> dict[str, str]:
     """Return the URLs of the nodes by name, first that of the leader of database 0."""
     status = json.loads(cluster(directory, "status", "--json"))
     if status["mode"] != "standalone":
-        sys.exit("Celery needs a cluster that was made with --mode standalone")
+        sys.exit("Celery needs a cluster in standalone mode")
     leader = next(group["leader"] for group in status["groups"] if 0 in group["databases"])
     nodes = sorted(status["nodes"], key=lambda node: node["node_id"] != leader)
     return {f"n{node['node_id']}": f"redis://{node['client']}/0" for node in nodes}

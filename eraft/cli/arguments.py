@@ -151,8 +151,7 @@ def add_mode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--mode",
         choices=MODES,
-        help="whether a new cluster acts as a Redis Cluster (default), or as a standalone Redis,"
-        " which job libraries need",
+        help="whether a new cluster acts as a standalone Redis (default), or as a Redis Cluster",
     )
 
 

@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import signal
 import tempfile
 from importlib.util import find_spec
 from pathlib import Path
 
 from eraft.cli.arguments import Commands, add_command, add_path, add_switch
+from eraft.errors import ConfigError
 from eraft.storage.log_files import names_in, not_empty
+from eraft.tools.cluster_client import credentials
 from eraft.tools.demo.steps import Demo
 from eraft.tools.failures import CommandFailed
 
 TEXT = """
 Shows that a cluster loses no acknowledged write when its nodes fail. The demo starts 3 nodes
-on 127.0.0.1, with the metaserver and 2 groups of 3 replicas each. It writes and reads with
-redis-py, and with redis-cli if that is installed.
+on 127.0.0.1 in standalone mode, and kills the leader while redis-py pushes jobs.
 
-It then kills a leader, adds a node and a group, moves buckets to the new group, removes a
-group, and kills all nodes. At the end, it stops all processes and removes its directory.
+Next it starts 3 nodes in cluster mode, with the metaserver and 2 groups of 3 replicas each. It
+writes and reads with redis-py, and with redis-cli if that is installed. It then kills a leader,
+adds a node and a group, moves buckets to the new group, removes a group, and kills all nodes.
+
+At the end, it stops all processes and removes its directory.
 
 The exit status is 0 if all checks pass. Otherwise it is 1, and the demo names the failed check.
 """
@@ -39,6 +44,11 @@ def run(args: argparse.Namespace) -> int:
     # Nodes do not need redis-py, so their check of the dependencies does not cover it.
     if find_spec("redis") is None:
         raise CommandFailed("the demo needs redis-py: pip install 'redis>=5'")
+    if credentials.mine.user or credentials.mine.context:
+        raise ConfigError(
+            "the demo starts clusters without users and TLS: leave out --password-file and"
+            " --tls-ca, also as environment variables"
+        )
     if args.dir:
         directory = Path(args.dir).absolute()
         if directory.exists() and (names := names_in(directory)):
@@ -56,7 +66,8 @@ def run(args: argparse.Namespace) -> int:
         return 1
     finally:
         if args.keep:
-            print(f"the nodes still run; to stop them: eraft cluster stop --dir {directory}")
+            stop = shlex.join(["eraft", "cluster", "stop", "--dir", str(directory)])
+            print(f"the nodes still run; to stop them: {stop}")
         else:
             demo.remove()
         signal.signal(signal.SIGTERM, before)

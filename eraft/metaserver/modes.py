@@ -4,9 +4,16 @@ The mode is cluster or standalone. `MetaStateMachine` calls `choose` for META MO
 `refusal` once more before it opens a cluster in standalone mode.
 """
 
+from typing import Final
+
 from eraft import features
+from eraft.databases import STANDALONE
 from eraft.metaserver.membership import Outcome, next_version
 from eraft.metaserver.table import ConfigTable
+
+DEFAULT: Final = STANDALONE
+"""The mode that eraft's commands give a new cluster unless its operator names one. A stored table
+or record that names no mode is in cluster mode."""
 
 
 def choose(table: ConfigTable, mode: str) -> Outcome:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from redis import Redis
 from redis.cluster import RedisCluster
 
 from tests.chaos.machines import Machines, connected
@@ -28,12 +29,17 @@ def machines(tmp_path: Path) -> Iterator[Machines]:
 
 
 @real
-def test_the_commands_of_the_page_make_a_cluster_of_three_machines(machines: Machines) -> None:
+@pytest.mark.parametrize("mode", ["standalone", "cluster"])
+def test_the_commands_of_the_page_make_a_cluster_of_three_machines(
+    machines: Machines, mode: str
+) -> None:
     for number in MACHINES:
         status, output = machines.run(number, PREPARE.replace("N=1", f"N={number}"))
         assert status == 0, output
         machines.serve(number, SERVE)
     first, *others = OPEN.splitlines()
+    if mode == "cluster":
+        others.insert(-1, others[-1].replace("meta open", "meta mode cluster"))
     wait_until(
         lambda: machines.run("1", first)[0] == 0, f"all nodes have registered\n{machines.logs()}"
     )
@@ -45,6 +51,8 @@ def test_the_commands_of_the_page_make_a_cluster_of_three_machines(machines: Mac
         (int(number), f"10.0.0.{number}:6379") for number in MACHINES
     ]
     assert len({node["pid"] for node in report["nodes"]}) == 3
-    with RedisCluster(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
+    assert report["mode"] == mode
+    connect = RedisCluster if mode == "cluster" else Redis
+    with connect(host="10.0.0.2", port=6379, socket_timeout=WAIT_S) as client:
         for n in range(20):
             assert client.set(f"key{n}", n)

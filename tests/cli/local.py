@@ -52,7 +52,13 @@ class Local:
         return self.cluster("start", *words, **environment)
 
     def cluster(self, operation: str, *words: object, **environment: str) -> Any:
+        """Run an operation. A new cluster is in cluster mode, unless the words name a mode."""
+        if operation == "start" and "--mode" not in words and not self._is_made():
+            words = (*words, "--mode", "cluster")
         return eraft("cluster", operation, "--dir", self.directory, *words, **environment)
+
+    def _is_made(self) -> bool:
+        return (self.directory / "cluster.json").exists() and self.file().get("opened", True)
 
     def file(self) -> dict[str, Any]:
         contents: dict[str, Any] = json.loads((self.directory / "cluster.json").read_bytes())

@@ -70,6 +70,12 @@ def test_a_directory_that_is_not_empty_is_left_alone(cli, tmp_path):
     assert (tmp_path / "thesis.tex").exists()
 
 
+def test_a_login_is_refused_as_it_would_become_the_clusters_password(cli, tmp_path):
+    (tmp_path / "password").write_text("secret")
+    result = cli("--password-file", tmp_path / "password", "demo", "--dir", tmp_path / "d")
+    assert (result.status, "leave out --password-file" in result.err) == (2, True)
+
+
 def test_the_longest_time_between_two_writes():
     writer = Writer.__new__(Writer)
     writer._times_s = [1.0, 4.0, 4.5, 6.0, 6.1]

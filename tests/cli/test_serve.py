@@ -122,7 +122,7 @@ def test_a_single_node_becomes_a_cluster_step_by_step(node):
         return table.returncode == 0 and json.loads(table.stdout)["nodes"]["1"]["store_id"]
 
     wait_until(registered, "the node registers")
-    before = ask("query", *where)["version"]
+    before = ask("mode", "cluster", *where)["version"]
     assert ask("join", 7, 1, *where)["version"] == before + 1
     assert ask("open", *where)["version"] == before + 2
     assert ask("query", *where)["buckets"] == [[0, 16383, 7]]

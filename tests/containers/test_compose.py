@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import select
 import shutil
 import signal
@@ -22,7 +21,6 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.containers.image import ROOT
 from tests.containers.runtime import Container, Mount, Runtime, Spec
 from tests.containers.tools import need
-from tests.deploy.manual import COMPOSE_UP
 
 pytestmark = pytest.mark.slow
 
@@ -99,9 +97,7 @@ class Project:
             shutil.rmtree(self._runtime.path / name)
 
 
-@pytest.fixture(
-    params=[*re.findall(r"ERAFT_MODE=(\w+)", COMPOSE_UP), ""], ids=["standalone", "default"]
-)
+@pytest.fixture(params=["", "cluster"], ids=["default", "cluster"])
 def project(runtime: Runtime, request, monkeypatch) -> Iterator[Project]:
     monkeypatch.setenv("ERAFT_MODE", request.param)
     with ExitStack() as stack:
@@ -109,7 +105,7 @@ def project(runtime: Runtime, request, monkeypatch) -> Iterator[Project]:
 
 
 def connect(port: int) -> redis.Redis | redis.RedisCluster:
-    return (redis.Redis if os.environ["ERAFT_MODE"] else redis.RedisCluster)("127.0.0.1", port)
+    return (redis.RedisCluster if os.environ["ERAFT_MODE"] else redis.Redis)("127.0.0.1", port)
 
 
 def stored(port: int) -> dict[str, bytes]:

@@ -23,7 +23,7 @@ RECOVER, REPLACE, *_ = blocks(RUNBOOKS / PAGE)
 NODE = "export ERAFT_NODE=10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379\n"
 UP = (
     "eraft up --machine m{0} --machines m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3"
-    " --data-dir /var/lib/eraft --nodes 1 --insecure"
+    " --data-dir /var/lib/eraft --nodes 1 --insecure --mode cluster"
 )
 STATUS = "eraft status --node 10.0.0.1:26379"
 KEYS = 500

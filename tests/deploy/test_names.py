@@ -22,7 +22,7 @@ LIST = ",".join(f"m{host}=shop{host}.example" for host in HOSTS)
 CERTS = f"eraft certs --cluster-id shop --dir /etc/eraft {LIST.replace(',', ' ')}"
 UP = (
     f"eraft up --machine m{{0}} --machines {LIST} --cluster-id shop --data-dir /var/lib/eraft"
-    " --nodes 1 --certs /etc/eraft --password-file /etc/eraft/password"
+    " --mode cluster --nodes 1 --certs /etc/eraft --password-file /etc/eraft/password"
 )
 LOGIN = (
     "export ERAFT_TLS_CA=/etc/eraft/ca.crt ERAFT_TLS_CERT=/etc/eraft/m1.crt"

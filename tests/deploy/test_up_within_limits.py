@@ -56,7 +56,7 @@ def test_it_waits_for_its_address_and_starts_again_what_the_kernel_kills(
 
     log = tmp_path / "log"
     words = ("up", "--machine=m1", "--machines=m1=10.0.0.1", "--data-dir", str(tmp_path / "data"))
-    command = [*network.prefix("m1"), *ERAFT, *words, "--insecure"]
+    command = [*network.prefix("m1"), *ERAFT, *words, "--insecure", "--mode=cluster"]
     address("del")
     with log.open("w") as output:
         process = subprocess.Popen(

@@ -62,7 +62,9 @@ def in_mode(mode: str, block: str) -> str:
     """Change a block as the page says for cluster mode."""
     if mode == "standalone":
         return block
-    return block.replace("standalone", "cluster").replace("redis-cli", "redis-cli -c")
+    block = block.replace("\nmachine = ", '\nmode = "cluster"\nmachine = ')
+    block = block.replace(" --mode standalone", "").replace("eraft up ", "eraft up --mode cluster ")
+    return block.replace("redis-cli", "redis-cli -c")
 
 
 def deploy(machines: Machines, settings: str) -> None:

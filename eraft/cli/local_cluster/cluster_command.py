@@ -37,7 +37,7 @@ nodes with their addresses, process ids and command lines. Every operation updat
 """
 EXAMPLES = """
   eraft cluster start --dir ./try                     3 nodes, 2 groups with 3 replicas each
-  eraft cluster start --dir ./one --mode standalone   for job libraries and any Redis client
+  eraft cluster start --dir ./many --mode cluster     for Redis Cluster clients
   eraft cluster status --dir ./try
   eraft cluster kill n2 --dir ./try                   simulate a crash
   eraft cluster restart n2 --dir ./try
@@ -52,7 +52,9 @@ has the newest config table, and every group has answered a linearizable read.
 If DIR already holds a cluster, the command starts only its stopped nodes. Give the same flags
 as the first time, or none. You can change only --skip-commands, --free-disk-bytes,
 --patience-s and --io-thread, after `eraft cluster stop`, and the cluster keeps the new values.
-If the cluster has a password, give --password-file.
+
+If the cluster has a password, give --password-file. If the user `default` has no password, the
+command sets the one in that file, unless --user names another user.
 
 The command accepts the settings of `eraft serve` and passes them to every node. If you give
 a certificate for 127.0.0.1, the nodes use TLS with each other, and each opens an additional
@@ -154,7 +156,7 @@ def run_start(args: argparse.Namespace) -> int:
     return 0
 
 
-def redis_cli(node: cluster_file.NodeEntry, mode: str = CLUSTER) -> list[str]:
+def redis_cli(node: cluster_file.NodeEntry, mode: str) -> list[str]:
     """Return the command line of a client of this node."""
     tls = node.setting("client_tls")
     words = ["redis-cli", "-c"] if mode == CLUSTER else ["redis-cli"]

@@ -7,6 +7,7 @@ move the buckets, even if the command is interrupted.
 from __future__ import annotations
 
 import argparse
+import shlex
 from pathlib import Path
 
 from eraft.cli.arguments import Commands, add_command, add_json, add_value, positive
@@ -78,7 +79,7 @@ def run_add(args: argparse.Namespace) -> int:
         cluster.follow(members.table())
         with if_interrupted(
             f"the buckets go on moving to group {gid}; do not repeat add-group; to watch:"
-            f" eraft status --dir {args.dir}"
+            f" {_status_command(args)}"
         ):
             move_progress.rebalance(members.nodes, "add-group")
         members.finish({"added group": gid})
@@ -91,7 +92,7 @@ def run_remove(args: argparse.Namespace) -> int:
         members.ask("LEAVE", args.gid)
         with if_interrupted(
             f"the buckets go on moving away from group {args.gid}; to watch:"
-            f" eraft status --dir {args.dir}"
+            f" {_status_command(args)}"
         ):
             move_progress.wait(members.nodes, "remove-group", move_progress.departure(args.gid))
         members.finish({"removed group": args.gid})
@@ -105,3 +106,7 @@ def _least_used(placement: dict[int, list[int]], cluster: Cluster) -> list[int]:
     if len(running) < wanted:
         raise CommandFailed(f"the new group needs {wanted} running nodes; name fewer with --nodes")
     return new_group(placement, running, wanted)
+
+
+def _status_command(args: argparse.Namespace) -> str:
+    return shlex.join(["eraft", "status", "--dir", args.dir])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import sys
 from collections import Counter
 from functools import partial
@@ -170,7 +171,7 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
 def run_balance(args: argparse.Namespace) -> int:
     members = access(args)
     before = members.table()
-    with _resumable("balance", args):
+    with _resumable(args, "balance"):
         if args.wait_for:
             members.wait(partial(operations.too_few, members, args.wait_for))
         operations.balance(members, 0 if args.wait_for else min(_REGISTRATION_S, args.timeout_s))
@@ -183,8 +184,8 @@ def run_balance(args: argparse.Namespace) -> int:
             f"balanced the machines that answer, but not {', '.join(missing)}: see `eraft status`"
         )
         print(
-            f"if its data is lost: eraft machine replace {missing[0]}; if it is gone for good:"
-            f" eraft machine remove {missing[0]}"
+            f"if its data is lost: {_command('replace', missing[0])}; if it is gone for good:"
+            f" {_command('remove', missing[0])}"
         )
     else:
         names = ", ".join(sorted(every - {*drained}))
@@ -196,7 +197,7 @@ def run_balance(args: argparse.Namespace) -> int:
 
 
 def run_drain(args: argparse.Namespace) -> int:
-    with _resumable(f"drain {args.machine}", args):
+    with _resumable(args, "drain", args.machine):
         members = access(args)
         # `undone` says which node still keeps its old replicas, and is "" if none does.
         undone = members.wait_deleted(_drain(members, args))
@@ -209,7 +210,7 @@ def run_drain(args: argparse.Namespace) -> int:
 
 
 def run_remove(args: argparse.Namespace) -> int:
-    with _resumable(f"remove {args.machine}", args):
+    with _resumable(args, "remove", args.machine):
         members = access(args)
         for node_id in _drain(members, args):
             members.forget(node_id)
@@ -260,7 +261,7 @@ def _tell_shortfalls(before: Table, after: Table) -> None:
 
 
 def run_replace(args: argparse.Namespace) -> int:
-    with _resumable(f"replace {args.machine}", args):
+    with _resumable(args, "replace", args.machine):
         members = access(args)
         before = members.table()
         new = operations.replace(members, args.machine)
@@ -272,6 +273,10 @@ def run_replace(args: argparse.Namespace) -> int:
     return 0
 
 
-def _resumable(operation: str, args: argparse.Namespace) -> Any:
-    command = cluster_flags.with_cluster(f"eraft machine {operation}", args)
+def _command(*words: str) -> str:
+    return shlex.join(["eraft", "machine", *words])
+
+
+def _resumable(args: argparse.Namespace, *words: str) -> Any:
+    command = cluster_flags.with_cluster(_command(*words), args)
     return if_interrupted(f"to continue, run: {command}")

@@ -8,7 +8,6 @@ settings through the same functions.
 from __future__ import annotations
 
 import argparse
-import hashlib
 import logging
 import socket
 from collections.abc import Iterator
@@ -27,6 +26,7 @@ from eraft.net.ports.exposure import check_client_files
 from eraft.node.options import SENTINEL_PORTS, SETTINGS, NodeOptions, Setting
 from eraft.tools.cluster_client import credentials
 from eraft.tools.settings import address, environment, node_settings
+from eraft.tools.supervisor.lifecycle import default_password
 from eraft.tools.supervisor.machines import capacity, record
 from eraft.tools.supervisor.machines.up_settings import Settings, parse_machines, with_port
 from eraft.tools.terminal import logs
@@ -43,8 +43,8 @@ empty data directory. It prints which machines it is waiting for. Once all are u
 create one group (shard) per machine, or one per node if you set --nodes. The replicas of a
 group go to different machines, and the cluster opens for clients.
 
-With --mode standalone on all machines, every node of the new cluster acts as a single Redis
-with 16 databases. You cannot change the mode later.
+Every node of a new cluster acts as a single Redis with 16 databases. For a Redis Cluster, give
+--mode cluster on all machines. You cannot change the mode later.
 
 A machine that you start later uses the list only to find the cluster, and joins it. Then run
 `eraft machine balance`, which moves replicas to it and adds groups until there is one per
@@ -53,7 +53,8 @@ node. A machine that has lost its data waits until you run `eraft machine replac
 --certs DIR turns on TLS for all ports. DIR must contain ca.crt, NAME.crt and NAME.key from
 `eraft certs`. If other hosts can reach the machine, you need either --certs or --insecure.
 To show clients your company's certificate, add --client-tls-cert and --client-tls-key.
---password-file sets the password of the user `default` when the cluster is created.
+--password-file sets the password of the user `default` whenever that user has none. It never
+replaces a password.
 
 The first node uses port 6379 for clients (7379 with TLS), 8379 for HTTP, 16379 for peers and
 26379 for admin commands. Further nodes use the next ports. The nodes listen on the machine's
@@ -87,7 +88,7 @@ _OWN: Final = {
         str, "the cluster's name, which must match the certificates", default="eraft"
     ),
     "mode": Setting(
-        str, "act as a Redis Cluster (default) or as a standalone Redis", "|".join(MODES)
+        str, "act as a standalone Redis (default) or as a Redis Cluster", "|".join(MODES)
     ),
     "nodes": Setting(
         int,
@@ -97,7 +98,7 @@ _OWN: Final = {
         str, "the directory with ca.crt and this machine's certificate and key", "DIR"
     ),
     "password_file": Setting(
-        str, "a file with the password for the user `default` of a new cluster", "FILE"
+        str, "a file with the password that the user `default` gets if it has none", "FILE"
     ),
     "insecure": Setting(bool, "let other hosts connect without TLS and without a password"),
     "listen": Setting(
@@ -167,10 +168,11 @@ def read(args: argparse.Namespace) -> dict[str, Any]:
     named = {name: f"{args.config}: {name}" for name in values}
     flags = {name: value for name, value in vars(args).items() if name in known}
     variables = environment.read(_SETTINGS)
-    if environment.text("user") not in ("", DEFAULT):
-        # With another user, the variable names an operator's password, and not that of a new
-        # cluster.
-        variables.pop("password_file", None)
+    # The login flags before the command stand in for their variables. With another user than
+    # `default`, they name an operator's password.
+    variables.pop("password_file", None)
+    if args.my_password_file and args.my_user in ("", DEFAULT):
+        variables["password_file"] = args.my_password_file
     for given, name_of in ((variables, environment.variable), (flags, node_settings.flag)):
         values |= given
         named |= {name: name_of(name) for name in given}
@@ -301,7 +303,7 @@ def _password(file: str, has_certificate: bool) -> str:
         return ""
     credentials.mine.user = "" if has_certificate else "default"
     credentials.mine.read(file)
-    return hashlib.sha256(credentials.mine.password).hexdigest()
+    return default_password.digest_of(credentials.mine.password)
 
 
 def _node_settings(values: dict[str, Any]) -> dict[str, Any]:

@@ -21,8 +21,8 @@ from eraft.cli.arguments import (
     add_value,
     positive,
 )
-from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable
-from eraft.cli.table import move_operations
+from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable, with_cluster
+from eraft.cli.table import mode_choice, move_operations
 from eraft.cli.table.meta_request import change, sends, show
 from eraft.databases import MODES
 from eraft.quoting import counted
@@ -30,6 +30,7 @@ from eraft.tools.cluster_client import admin, config_table, move_status
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import ask_metaserver, describe_databases
 from eraft.tools.failures import CommandFailed
+from eraft.tools.supervisor.lifecycle import default_password
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 
 START_S = 10.0
@@ -44,8 +45,8 @@ The metaserver (group 0) stores the table, and any node forwards requests to it.
 with --node, or several in case one is down. For a local cluster, give --dir instead.
 
 To set up a cluster, add each group with `join`. Then run `open` once, which divides the 16384
-buckets between the groups. `join` and `replicas` wait up to 10 s for nodes that have not
-registered yet.
+buckets between the groups. The cluster is in standalone mode, unless you run `mode cluster`
+before `open`. `join` and `replicas` wait up to 10 s for nodes that have not registered yet.
 
 Later, `rebalance`, `move` and `leave` move buckets between groups while clients use them.
 They return immediately, unless you give --wait. You can safely repeat them, because they do
@@ -75,9 +76,15 @@ is removed in the same step. The leader delays any step that would cost the grou
 If you name a node in both --add and --remove, it gets a new replica in place of its old one.
 """
 MODE_TEXT = """
-Sets the mode of a new cluster. In cluster mode, the default, clients must support Redis
-Cluster. In standalone mode, every node acts as a single Redis with 16 databases. You cannot
+Sets the mode of a new cluster. In standalone mode, the default, every node acts as a single
+Redis with 16 databases. In cluster mode, clients must support Redis Cluster. You cannot
 change the mode after `eraft meta open`.
+"""
+OPEN_TEXT = """
+Opens a new cluster: it divides the buckets between the groups, and makes the mode final.
+
+If the user `default` has no password, --password-file sets it first, unless --user names
+another user.
 """
 LOG_TEXT = """
 Shows when each version of the config table was created, and what it changed. By default, the
@@ -115,18 +122,15 @@ def add_parser(commands: Commands) -> None:
     )
     forget.add_argument("node_id", type=positive)
     mode = add_command(
-        inner,
-        "mode",
-        sends("MODE", "mode"),
-        "choose cluster or standalone mode, before `open`",
-        MODE_TEXT,
+        inner, "mode", run_mode, "choose cluster or standalone mode, before `open`", MODE_TEXT
     )
     mode.add_argument("mode", choices=MODES)
     add_command(
         inner,
         "open",
-        sends("OPEN"),
+        run_open,
         "open a new cluster by dividing the buckets between its groups",
+        OPEN_TEXT,
     )
     query = add_command(inner, "query", run_query, "show the config table")
     log = add_command(inner, "log", run_log, "show the history of the config table", LOG_TEXT)
@@ -188,9 +192,29 @@ def _check_ports(known: Nodes) -> None:
 def run_join(args: argparse.Namespace) -> int:
     _wait_registered(args, args.nodes)
     weight = [] if args.weight is None else ["WEIGHT", args.weight]
+    has_set_mode = mode_choice.apply_default(named_nodes(args))
     status = change(args, "JOIN", args.gid, *args.nodes, *weight)
     if not args.json:
         print(runnable("\n".join(joined(args.gid, args.nodes)), args))
+        if has_set_mode:
+            command = with_cluster("eraft meta mode cluster", args)
+            print(f"the cluster is in standalone mode; for a Redis Cluster, run now: {command}")
+    return status
+
+
+def run_mode(args: argparse.Namespace) -> int:
+    mode_choice.apply_default(named_nodes(args))
+    return change(args, "MODE", args.mode)
+
+
+def run_open(args: argparse.Namespace) -> int:
+    nodes = named_nodes(args)
+    table = ask_metaserver(nodes, "QUERY")
+    if not table["opened"]:
+        default_password.apply_login(nodes.first)
+    status = change(args, "OPEN")
+    if not args.json:
+        print(f"the cluster is open, in {config_table.mode(table)} mode")
     return status
 
 

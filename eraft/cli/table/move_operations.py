@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import shlex
 from collections.abc import Callable
 from functools import partial
 
@@ -185,7 +186,8 @@ def _move(
         for line in _leaderless(nodes):
             print(line)
     if args.wait:
-        stop = f"the moves continue; to stop them: eraft meta cancel --node {nodes.first}"
+        cancel = shlex.join(["eraft", "meta", "cancel", "--node", nodes.first])
+        stop = f"the moves continue; to stop them: {cancel}"
         with if_interrupted("the cancellation continues" if name == "CANCEL" else stop):
             move_progress.wait(nodes, name.lower(), left_since(nodes, answer["version"]))
         if not args.json:

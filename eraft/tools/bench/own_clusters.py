@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from eraft import _impl
+from eraft.databases import CLUSTER
 from eraft.errors import ConfigError
 from eraft.tools.bench import interrupts
 from eraft.tools.cluster_client import credentials, status_report
@@ -48,7 +49,7 @@ def running(impl: str) -> Iterator[status_report.Status]:
             # Not in /tmp, which may be memory, where a sync costs nothing.
             directory = Path(tempfile.mkdtemp(prefix="eraft-bench-", dir=Path.cwd()))
         try:
-            flags = cluster_start.StartFlags(None, None, None, None, {})
+            flags = cluster_start.StartFlags(None, None, None, None, {}, CLUSTER)
             with _inherited(impl):
                 cluster = cluster_start.start(directory, flags, START_S)
             yield status_report.gather({node.id: node.admin for node in cluster.nodes})

@@ -26,6 +26,15 @@ def stock_client(address: str, **options: Any) -> Any:
     )
 
 
+def stock_standalone_client(address: str) -> Any:
+    """Return a client of redis-py for a single Redis. It repeats no command by itself."""
+    from redis import Redis
+    from redis.backoff import NoBackoff
+    from redis.retry import Retry
+
+    return Redis.from_url(f"redis://{address}", decode_responses=True, retry=Retry(NoBackoff(), 0))
+
+
 class Writer(threading.Thread):
     """Writes each key once and records the outcome.
 

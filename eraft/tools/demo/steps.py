@@ -1,4 +1,4 @@
-"""The steps of the demo: it starts a cluster, kills nodes, moves buckets, and checks the data."""
+"""The steps of the demo: a cluster of each mode, with killed nodes, moves, and checks."""
 
 import itertools
 import os
@@ -15,7 +15,7 @@ from typing import Any
 
 from eraft._impl import hashing
 from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.demo.demo_writer import Writer, stock_client
+from eraft.tools.demo.demo_writer import Writer, stock_client, stock_standalone_client
 from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import processes
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes
@@ -24,6 +24,8 @@ from eraft.types import BUCKETS
 
 KEYS = 3000
 """The keys that are written before any fault."""
+JOBS = 300
+"""The jobs that are pushed in standalone mode, both before and after the leader is killed."""
 WRITES_BEFORE = 300
 """The writes that must be acknowledged before the leader is killed."""
 WRITES_AFTER = 300
@@ -49,6 +51,8 @@ class Demo:
         self._client: Any = None
 
     def show(self) -> None:
+        self._standalone()
+        self._say("")
         self._start()
         self._config_table()
         self._stock_client()
@@ -83,7 +87,7 @@ class Demo:
 
     def _eraft(self, *arguments: str, may_fail: bool = False) -> None:
         """Run an `eraft` command and show its output line by line while it runs."""
-        self._say(f"$ eraft {' '.join(arguments)}")
+        self._say(f"$ eraft {shlex.join(arguments)}")
         command = [sys.executable, "-P", "-m", "eraft", *arguments]
         with subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -121,9 +125,31 @@ class Demo:
 
     # Steps
 
+    def _standalone(self) -> None:
+        self._say("Standalone mode, the default: 3 processes, each of which looks like one Redis")
+        words = ["--groups", "1", "--segment-size-bytes", str(SEGMENT_SIZE_BYTES)]
+        self._eraft("cluster", "start", "--dir", str(self._directory), *words)
+        self._wait(lambda: bool(self._group(1)["leader"]), "the data group has a leader")
+        victim = self._cluster().node(str(self._group(1)["leader"]))
+        other = self._survivor(victim)
+        jobs = [f"job {n}" for n in range(2 * JOBS)]
+        with stock_standalone_client(other.client) as client:
+            self._say(f"A plain redis-py client pushes jobs at {other.name}; {victim.name} leads")
+            for job in jobs[:JOBS]:
+                client.rpush("jobs", job)
+            self._eraft("cluster", "kill", victim.name, "--dir", str(self._directory))
+            for job in jobs[JOBS:]:
+                client.rpush("jobs", job)
+            self._check(
+                client.lrange("jobs", 0, -1) == jobs,
+                f"all {len(jobs)} jobs are there once and in order, and the client saw no error",
+            )
+        self._eraft("cluster", "stop", "--dir", str(self._directory))
+        cluster_file.discard(self._directory, self._cluster())
+
     def _start(self) -> None:
-        self._say("A cluster: 3 processes, the metaserver and 2 data groups with 3 replicas each")
-        words = ["--nodes", "3", "--groups", "2", "--replicas", "3"]
+        self._say("Cluster mode: 3 processes, the metaserver and 2 groups with 3 replicas each")
+        words = ["--mode", "cluster", "--nodes", "3", "--groups", "2", "--replicas", "3"]
         words += ["--segment-size-bytes", str(SEGMENT_SIZE_BYTES)]
         words += ["--balance-interval-s", str(BALANCE_INTERVAL_S)]
         self._eraft("cluster", "start", "--dir", str(self._directory), *words)

@@ -31,6 +31,7 @@ def test_the_list_has_no_removed_machine_though_its_node_was_asked():
 
 def test_an_interrupted_command_names_its_local_cluster_in_the_hint():
     args = Namespace(node=None, dir="my cluster")
-    hint = "to continue, run: eraft machine drain m1 --dir 'my cluster'"
-    with pytest.raises(KeyboardInterrupt, match=hint), machine_command._resumable("drain m1", args):
+    hint = "to continue, run: eraft machine drain 'm;1' --dir 'my cluster'"
+    resumable = machine_command._resumable(args, "drain", "m;1")
+    with pytest.raises(KeyboardInterrupt, match=hint), resumable:
         raise KeyboardInterrupt

@@ -123,6 +123,11 @@ def test_the_password_of_an_operator_does_not_become_that_of_a_new_cluster(
     assert ("password_file" in up_command.read(build_parser().parse_args(["up"]))) == is_set
 
 
+def test_a_password_file_before_the_command_counts_too():
+    args = build_parser().parse_args(["--password-file", "/password", "up"])
+    assert up_command.read(args)["password_file"] == "/password"
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("host", ["m2", "m2.example.org"])
 def test_a_machine_is_called_as_its_host(monkeypatch, host):

@@ -1,4 +1,4 @@
-"""Cluster bootstrap, once the nodes have registered: password, mode, groups and buckets.
+"""Cluster bootstrap, once the nodes have registered: mode, groups and buckets.
 
 Bootstrap is idempotent, because the config table shows the missing steps. Several commands may run
 it at the same time, or again after a crash or a lost reply.
@@ -13,20 +13,16 @@ from functools import partial
 from itertools import chain
 from operator import itemgetter
 
-from eraft.databases import CLUSTER
 from eraft.tools.cluster_client import admin, config_table
 from eraft.tools.failures import CommandFailed
 
 
-def make_groups(
-    where: str, groups: Mapping[int, Sequence[int]], password_digest: str = "", mode: str = CLUSTER
-) -> bool:
-    """Set password and mode, and make the missing groups; return False if the cluster is open.
+def make_groups(where: str, groups: Mapping[int, Sequence[int]], mode: str) -> bool:
+    """Set the mode, and make the missing groups; return False if the cluster is open.
 
     Args:
         where: The admin address of a node.
         groups: The nodes of each group.
-        password_digest: The SHA-256 of the password of the user `default`, "" for no password.
         mode: One of `databases.MODES`.
     """
     table = admin.ask(where, "META", "QUERY")
@@ -34,9 +30,7 @@ def make_groups(
         return False
     if missing := config_table.unregistered(table, sorted({*chain(*groups.values())})):
         raise CommandFailed(f"node {missing[0]} has not registered yet")
-    if password_digest:
-        admin.ask(where, "META", "SETUSER", "default", "resetpass", f"#{password_digest}")
-    if mode != CLUSTER:
+    if mode != config_table.mode(table):
         _ask_once(where, "MODE", mode, is_done=lambda it: config_table.mode(it) == mode)
     for gid, nodes in groups.items():
         if not _has_joined(gid, table):

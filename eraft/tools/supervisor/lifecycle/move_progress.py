@@ -11,6 +11,7 @@ its present owner, but no group while the bucket is moving. A group *leaves* by 
 from __future__ import annotations
 
 import contextlib
+import shlex
 import sys
 import time
 from collections.abc import Callable, Iterable
@@ -68,7 +69,7 @@ def rebalance(nodes: Nodes, name: str) -> None:
     version = nodes.ask("META", "REBALANCE")["version"]
     wait(nodes, name, arrival(nodes, version))
     if read_table(nodes).mode == STANDALONE:
-        print(f"{name}: {ON_REQUEST} --node {nodes.first}", file=sys.stderr)
+        print(f"{name}: {ON_REQUEST} --node {shlex.quote(nodes.first)}", file=sys.stderr)
 
 
 def departure(gid: int) -> Left:
@@ -143,8 +144,8 @@ class _Watch:
         elif now_s - max(self._estimate.changed_s, self._asked_s) >= STUCK_S:
             self._asked_s = now_s
             self._why = self._cause()
-        resume = f"moves are paused; to resume them: eraft meta resume --node {self._nodes.first}"
-        why = resume if paused else self._why
+        resume = shlex.join(["eraft", "meta", "resume", "--node", self._nodes.first])
+        why = f"moves are paused; to resume them: {resume}" if paused else self._why
         self.print(f"{line}; {why}" if why else line, now_s)
 
     def _cause(self) -> str:

@@ -1,13 +1,14 @@
 """The work of `eraft cluster start`: a new local cluster, or the restart of an existing one.
 
 `start` plans a new cluster, or checks the flags against the one in cluster.json. It then formats
-and spawns the nodes. `Starter` waits until they answer and have registered, creates the groups,
-opens the cluster, and checks that each group answers a read. The benchmark starts its own clusters
-the same way.
+and spawns the nodes. `Starter` waits until they answer and have registered, sets the password,
+creates the groups, opens the cluster, and checks that each group answers a read. The benchmark
+starts its own clusters the same way.
 """
 
 import os
 import secrets
+import shlex
 import sys
 import time
 from collections.abc import Callable, Mapping
@@ -17,9 +18,10 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.databases import CLUSTER, STANDALONE
+from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.errors import ConfigError, EraftError
+from eraft.metaserver import modes
 from eraft.metaserver.replica_placement import in_turn, wanted_replicas
 from eraft.net.ports.advertised import is_certified
 from eraft.node.disk.disk_budget import DiskBudget
@@ -31,7 +33,7 @@ from eraft.tools.cluster_client import admin, credentials, status_report
 from eraft.tools.cluster_client.config_table import Table, databases, unregistered
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.settings import node_settings
-from eraft.tools.supervisor.lifecycle import bootstrap, processes
+from eraft.tools.supervisor.lifecycle import bootstrap, default_password, processes
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW
@@ -152,7 +154,8 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
             f"--replicas {replicas}: a group can have one replica on each of the {count} nodes,"
             f" and at most {limits.GROUP_REPLICAS}"
         )
-    if flags.sentinel_ports and flags.mode != STANDALONE:
+    mode = flags.mode or modes.DEFAULT
+    if flags.sentinel_ports and mode != STANDALONE:
         raise ConfigError("--sentinel-ports needs --mode standalone: cluster mode has no Sentinel")
     options = node_settings.load(None, {**flags.settings, "data_dir": str(directory)})
     node_settings.check_registered(options, {it: node_settings.flag(it) for it in flags.settings})
@@ -189,7 +192,7 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
         nodes=nodes,
         groups=[GroupEntry(gid, hosts) for gid, hosts in in_turn(names, groups, replicas).items()],
         opened=False,
-        mode=flags.mode or CLUSTER,
+        mode=mode,
     )
 
 
@@ -201,10 +204,11 @@ def new_cluster_id(certificate: str | None) -> str:
 
     name = cluster_of(Path(certificate))
     if not is_certified(certificate, cluster_file.HOST):
+        local = f"local={cluster_file.HOST}"
+        cure = shlex.join(["eraft", "certs", "--cluster-id", name, "--dir", "DIR", local])
         raise ConfigError(
             f"--tls-cert {certificate} is not valid for {cluster_file.HOST}, where the nodes"
-            f" listen: create one with `eraft certs --cluster-id {name} --dir DIR"
-            f" local={cluster_file.HOST}`"
+            f" listen: create one with `{cure}`"
         )
     return f"{name}:{secrets.token_hex(4)}"
 
@@ -286,9 +290,12 @@ class Starter:
         self._deadline_s = time.monotonic() + timeout_s
         self._timeout_s = timeout_s
         self._said = ""
+        self._users_revision = 0
+        """The revision of the users in which this start has set the password, 0 if it has not."""
 
     def run(self) -> None:
-        for step in (self._all_answer, self._registered, self._opened, self._serves):
+        steps = self._all_answer, self._protected, self._registered, self._opened, self._serves
+        for step in steps:
             self._wait(step)
 
     def _wait(self, step: Callable[[], None]) -> None:
@@ -329,8 +336,8 @@ class Starter:
                 cluster_nodes.check_answers(node)
         except CommandFailed:
             # Give up on the login only if all nodes refuse it, because a single one may have
-            # outdated users. And never do so for a new cluster: it has no password, so a refusal
-            # comes from another cluster that holds its ports.
+            # outdated users. And never do so for a new cluster: it accepts this login, so a
+            # refusal comes from another cluster that holds its ports.
             errors = [answer.get("error", "") for answer in self._statuses().values()]
             if self._cluster.opened and all(it.startswith(_LOGIN_CODES) for it in errors):
                 raise admin.Refused(errors[0]) from None
@@ -339,6 +346,9 @@ class Starter:
     def _table(self) -> Table:
         table: Table = admin.ask(self._where, "META", "QUERY")
         return table
+
+    def _protected(self) -> None:
+        self._users_revision = default_password.apply_login(self._where)
 
     def _registered(self) -> None:
         unknown = unregistered(self._table(), [node.id for node in self._cluster.nodes])
@@ -353,7 +363,7 @@ class Starter:
             group.gid: [ids[name] for name in group.nodes if name in ids]
             for group in self._cluster.groups
         }
-        if bootstrap.make_groups(self._where, groups, mode=self._cluster.mode):
+        if bootstrap.make_groups(self._where, groups, self._cluster.mode):
             self._cluster.opened = True  # noted before, because an open cluster may have keys
             cluster_file.write(self._directory, self._cluster)
             bootstrap.open_buckets(self._where)
@@ -372,6 +382,8 @@ class Starter:
                     f"{node.name} has version {answer['table_version']} of the config table, "
                     f"but the newest is {table['version']}"
                 )
+            if answer["users_revision"] < self._users_revision:
+                raise CommandFailed(f"{node.name} does not know the password yet")
         groups = status_report.group_rows([answers[node.id] for node in self._cluster.nodes])
         leaderless = [group["gid"] for group in groups if group["leader"] is None]
         if leaderless:

@@ -3,6 +3,7 @@
 The changes to the groups' members are in `lifecycle/member_changes.py`.
 """
 
+import shlex
 import sys
 from functools import partial
 from pathlib import Path
@@ -33,9 +34,8 @@ class LocalMembers(Members):
         """Connect to the running nodes. The `leaving` node is asked last: it may be broken."""
         running = [it for it in cluster.nodes if it.state == "running"]
         if not running:
-            raise CommandFailed(
-                f"no node runs; `eraft cluster start --dir {directory}` starts them"
-            )
+            start = shlex.join(["eraft", "cluster", "start", "--dir", directory])
+            raise CommandFailed(f"no node runs; `{start}` starts them")
         cluster_nodes.check_release(running)
         nodes = sorted(running, key=lambda it: it is leaving)
         say = partial(print, file=sys.stderr if as_json else sys.stdout, flush=True)

@@ -11,6 +11,7 @@ A machine reports the cluster as *founded* once it knows that all machines have 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -78,7 +79,7 @@ class Report:
     zone: Annotated[str, schema.Since(1)] = ""
     """Told only to machines that ask for it: earlier releases refuse unknown fields."""
     mode: Mode = CLUSTER
-    """The mode in the machine's plan, or else in its settings."""
+    """The mode in the machine's plan, or else the one that it would give a new cluster."""
 
 
 REPORT = Codec(Report)
@@ -117,13 +118,18 @@ Step: TypeAlias = Wait | Store | Bootstrap | Join
 
 
 def next_step(
-    own: Report, answers: Mapping[str, Report | str], digits: str, *, anew: bool = False
+    own: Report,
+    answers: Mapping[str, Report | str],
+    digits: str,
+    *,
+    anew: bool = False,
+    names_mode: bool = True,
 ) -> Step:
     """Return the next step of a machine that has no nodes yet.
 
     `answers` has the report of every other machine in the list, or why there is none. `digits` are
     random and make the id of a new cluster. With `anew` an operator has said that the machine may
-    come back without its data.
+    come back without its data. `names_mode` says whether the machine's settings name a mode.
     """
     reports = {name: it for name, it in answers.items() if isinstance(it, Report)}
     for name, report in reports.items():
@@ -140,12 +146,15 @@ def next_step(
     silent = {name: why for name, why in answers.items() if isinstance(why, str)}
     if silent:
         return Wait("; ".join(f"{name} does not answer: {why}" for name, why in silent.items()))
+    plans = {it.plan.cluster_id: it.plan for it in (own, *reports.values()) if it.plan}
+    # A machine that names no mode takes that of the plan, which a release with another default may
+    # have made.
+    takes_any_mode = bool(plans) and not names_mode
     for name, report in reports.items():
         if report.machines != own.machines and not report.founded:
             return Wait(f"{name} has another list of machines: {_shown(report.machines)}")
-        if report.mode != own.mode:
+        if report.mode != own.mode and not takes_any_mode:
             return Wait(f"{name} has --mode {report.mode}, not {own.mode}: give all the same mode")
-    plans = {it.plan.cluster_id: it.plan for it in (own, *reports.values()) if it.plan}
     if len(plans) > 1:
         return Wait(f"the machines are creating different clusters: {', '.join(sorted(plans))}")
     planned = {name for plan in plans.values() for name in plan.node_ids}
@@ -175,9 +184,10 @@ def _join(own: Report, founded: list[Report], anew: bool) -> Step:
     # The config table decides, as machines may have been removed since the plan. The plan counts
     # only while no node has told the table.
     if own.name in (known or planned) and not anew:
+        cure = shlex.join(["eraft", "machine", "replace", own.name])
         return Wait(
             f"{own.name} belongs to a cluster, but its data_dir is empty: is that the right"
-            f" directory? If the data is lost, run: eraft machine replace {own.name}",
+            f" directory? If the data is lost, run: {cure}",
             is_fault=True,
         )
     informed = [it.name for it in founded if it.known]

@@ -10,6 +10,7 @@ a replica moves.
 """
 
 import asyncio
+import shlex
 import time
 from collections.abc import Callable
 from functools import partial
@@ -235,9 +236,10 @@ def _begin_anew(name: str, old: dict[int, dict[str, Any]], removed: list[int]) -
             )
         )
     except ProtocolError as error:
+        remove = shlex.join(["eraft", "machine", "remove", name])
         raise CommandFailed(
             f"{name} cannot start new nodes: {error}. If its data is lost, start `eraft up` there"
-            f" with an empty directory; if it does not come back: eraft machine remove {name}"
+            f" with an empty directory; if it does not come back: {remove}"
         ) from error
     print(f"{name} is starting new nodes", flush=True)
 

@@ -4,7 +4,7 @@ At its first start, it polls the other machines until they agree on a *plan* for
 until an existing cluster lets it join (`agreement.py`). It then formats the directories of its
 nodes, and keeps the nodes running (`keeper.py`). Once all machines' nodes have registered, it
 creates the groups and *opens* the cluster, which assigns the buckets. All the while, it answers the
-other supervisors at its RPC port.
+other supervisors at its RPC port, and sees to the configured password (`password_watch.py`).
 
 The machine's `Record` keeps the plan on disk. It says `founded` once the cluster is known to exist,
 and only then do the nodes start. Until then, a `WaitingPort` answers at their HTTP port.
@@ -22,17 +22,18 @@ import socket
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from eraft import limits
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, EraftError, ProtocolError
+from eraft.metaserver import modes
 from eraft.metaserver.replica_placement import first_groups
 from eraft.quoting import counted
 from eraft.storage.directory import format_directory
 from eraft.tools.cluster_client import admin, config_table, credentials
 from eraft.tools.failures import CommandFailed
-from eraft.tools.supervisor.lifecycle import bootstrap
+from eraft.tools.supervisor.lifecycle import bootstrap, default_password
 from eraft.tools.supervisor.machines import capacity, port, record
 from eraft.tools.supervisor.machines.agreement import (
     PLAN,
@@ -46,6 +47,7 @@ from eraft.tools.supervisor.machines.agreement import (
     next_step,
 )
 from eraft.tools.supervisor.machines.keeper import Keeper
+from eraft.tools.supervisor.machines.password_watch import PasswordWatch
 from eraft.tools.supervisor.machines.record import Record
 from eraft.tools.supervisor.machines.stream_server import StreamServer
 from eraft.tools.supervisor.machines.up_settings import Settings
@@ -163,7 +165,7 @@ class Supervisor:
             known.founded if known else False,
             tuple(sorted({it["machine"] for it in self._table.get("nodes", {}).values()} - {""})),
             settings.node_settings.get("zone", ""),
-            known.plan.mode if known else settings.mode or CLUSTER,
+            known.plan.mode if known else settings.mode or modes.DEFAULT,
         )
 
     def _invite(self, nodes: int) -> BootstrapPlan:
@@ -245,6 +247,12 @@ class Supervisor:
             logger.warning("%s", shortage)
         self._warn_of_sentinel_ports(plan)
         logger.info("%s runs the nodes %s of cluster %s", self._name, numbers, plan.cluster_id)
+        tasks = [self._follow_cluster(plan)]
+        if digest := self._settings.password_digest:
+            tasks.append(PasswordWatch(self._settings.port("admin"), digest).run())
+        await asyncio.gather(*tasks)
+
+    async def _follow_cluster(self, plan: BootstrapPlan) -> NoReturn:
         await self._open(plan)
         while True:
             await self._learn_table()
@@ -266,6 +274,7 @@ class Supervisor:
             dict(zip(others, answers, strict=True)),
             secrets.token_hex(6),
             anew=self._anew,
+            names_mode=bool(self._settings.mode),
         )
         match step:
             case Wait():
@@ -356,7 +365,6 @@ class Supervisor:
         Any machine can do this, also several at the same time, or after a crash in the middle.
         """
         where = self._settings.port("admin")
-        digest = self._settings.password_digest
         try:
             table = admin.ask(where, "META", "QUERY")
             if table["opened"]:
@@ -369,7 +377,8 @@ class Supervisor:
             zones = config_table.zones(table)
             zone_of = {node: zones[nodes[0]] for nodes in plan.node_ids.values() for node in nodes}
             groups = first_groups(plan.node_ids, zone_of, per_node=self._settings.group_per_node)
-            if bootstrap.make_groups(where, groups, digest, plan.mode):
+            default_password.apply(where, self._settings.password_digest)
+            if bootstrap.make_groups(where, groups, plan.mode):
                 bootstrap.open_buckets(where)
         except EraftError as error:
             has_password = bool(credentials.mine.user)

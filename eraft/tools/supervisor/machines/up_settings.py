@@ -68,6 +68,7 @@ class Settings:
     certs: Path | None
     """Where ca.crt, NAME.crt and NAME.key are, None without TLS."""
     password_digest: str = ""
+    """The SHA-256 of the configured password of the user `default`, "" if there is none."""
     insecure: bool = False
     """Whether other hosts may connect without TLS and without a password."""
     node_settings: dict[str, Any] = field(default_factory=dict)
@@ -82,7 +83,7 @@ class Settings:
     advertised: dict[str, str] = field(default_factory=dict)
     """By kind: the first node's port as reached through NAT. Further nodes add their index."""
     mode: str = ""
-    """If empty, an existing cluster may have either mode, and a new one gets cluster mode."""
+    """If empty, an existing cluster may have either mode, and a new one gets the default."""
     sentinel_ports: bool = False
 
     def port(self, kind: str, index: int = 0) -> str:

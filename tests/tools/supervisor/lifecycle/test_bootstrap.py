@@ -1,49 +1,28 @@
-"""Cluster bootstrap: password, groups and buckets, from any number of callers."""
+"""Cluster bootstrap: mode, groups and buckets, from any number of callers."""
 
 from collections.abc import Callable
 from typing import Any
 
-import orjson
 import pytest
 
-from eraft.metaserver import operations
 from eraft.metaserver.operation_kinds import Operation
-from eraft.metaserver.operations import Join, Open
+from eraft.metaserver.operations import Join, Mode, Open
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import bootstrap
-from tests.metaserver.conftest import Metaserver, register
+from tests.metaserver.conftest import Metaserver
 
 GROUPS = {1: [1, 2], 2: [2, 1]}
-DIGEST = "5" * 64
-
-
-@pytest.fixture
-def meta(monkeypatch: pytest.MonkeyPatch) -> Metaserver:
-    """The metaserver of two nodes, which `admin.ask` asks."""
-    found = Metaserver(register(1), register(2))
-
-    def ask(_where: str, _meta: str, *words: object) -> Any:
-        operation = operations.parse([str(word).encode() for word in words])
-        reply = found.request(operation)
-        if isinstance(reply, str):
-            raise admin.Refused(reply)
-        return orjson.loads(orjson.dumps(reply))
-
-    monkeypatch.setattr(admin, "ask", ask)
-    return found
 
 
 def test_a_cluster_is_bootstrapped_once(meta: Metaserver) -> None:
-    assert bootstrap.make_groups("", GROUPS, DIGEST)
+    assert bootstrap.make_groups("", GROUPS, "standalone")
     assert not meta.table.opened
     assert {gid: [*meta.table.groups[gid].node_ids] for gid in GROUPS} == GROUPS
-    users = meta.state_machine.accounts(meta.rows).users
-    assert (users["default"].passwords, users["default"].any_password) == ((DIGEST,), False)
     bootstrap.open_buckets("")
     assert meta.table.opened
-    assert not bootstrap.make_groups("", GROUPS, "6" * 64)
-    assert meta.state_machine.accounts(meta.rows).users == users
+    assert not bootstrap.make_groups("", GROUPS, "cluster")
+    assert meta.table.mode == "standalone"
 
 
 @pytest.mark.parametrize("faster", [Join(1, (1, 2)), Open()])
@@ -58,7 +37,7 @@ def test_another_machine_may_be_faster(
         return ask(where, *words)
 
     monkeypatch.setattr(admin, "ask", ask_late)
-    assert bootstrap.make_groups("", GROUPS)
+    assert bootstrap.make_groups("", GROUPS, "cluster")
     bootstrap.open_buckets("")
     assert meta.table.opened
     assert not meta.table.wanted
@@ -75,13 +54,13 @@ def test_a_faster_machine_may_want_fewer_groups(
         return ask(where, *words)
 
     monkeypatch.setattr(admin, "ask", ask_late)
-    assert bootstrap.make_groups("", GROUPS)
+    assert bootstrap.make_groups("", GROUPS, "cluster")
     bootstrap.open_buckets("")
     assert [meta.table.wanted_owners().count(gid) for gid in GROUPS] == [8192, 8192]
 
 
 def test_a_cluster_that_has_just_opened_in_the_other_mode_is_reported(meta, monkeypatch):
-    assert bootstrap.make_groups("", GROUPS)
+    assert bootstrap.make_groups("", GROUPS, "cluster")
     ask = admin.ask
 
     def ask_late(where, *words):
@@ -95,7 +74,7 @@ def test_a_cluster_that_has_just_opened_in_the_other_mode_is_reported(meta, monk
 
 
 def test_a_slower_machine_leaves_an_operators_move_alone(meta: Metaserver) -> None:
-    assert bootstrap.make_groups("", GROUPS)
+    assert bootstrap.make_groups("", GROUPS, "cluster")
     meta.request(Open())
     admin.ask("", "META", "MOVE", 2, "0-99")
     wanted = meta.table.wanted
@@ -105,5 +84,11 @@ def test_a_slower_machine_leaves_an_operators_move_alone(meta: Metaserver) -> No
 
 def test_groups_wait_for_their_nodes(meta: Metaserver) -> None:
     with pytest.raises(CommandFailed, match="node 3 has not registered yet"):
-        bootstrap.make_groups("", {**GROUPS, 3: [3, 1]}, DIGEST)
+        bootstrap.make_groups("", {**GROUPS, 3: [3, 1]}, "cluster")
     assert [*meta.table.groups] == [0]
+
+
+def test_the_planned_mode_counts_whatever_the_table_had_before(meta: Metaserver) -> None:
+    meta.request(Mode("standalone"))
+    assert bootstrap.make_groups("", GROUPS, "cluster")
+    assert meta.table.mode == "cluster"

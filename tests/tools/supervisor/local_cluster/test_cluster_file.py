@@ -106,7 +106,7 @@ def test_impossible_flags_are_refused(tmp_path, flags, complaint):
 
 
 def test_sentinel_ports_are_refused_in_cluster_mode(cli, tmp_path):
-    result = cli("cluster", "start", "--dir", tmp_path, "--sentinel-ports")
+    result = cli("cluster", "start", "--dir", tmp_path, "--mode", "cluster", "--sentinel-ports")
     assert result.status == 2
     assert "--sentinel-ports needs --mode standalone" in result.err
 

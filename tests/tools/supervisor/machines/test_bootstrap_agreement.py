@@ -33,6 +33,7 @@ class Machine:
         host = machines[name].partition(":")[0]
         self.machines = machines
         self.up = True
+        self.names_mode = True
         self.report = Report(name, "shop", machines, (f"{host}:16379", f"{host}:16380"))
 
     def wipe(self) -> None:
@@ -45,9 +46,9 @@ class Machine:
             for it in others
             if it is not self
         }
-        step = next_step(self.report, answers, digits, anew=anew)
+        step = next_step(self.report, answers, digits, anew=anew, names_mode=self.names_mode)
         if isinstance(step, Store):
-            self.report = replace(self.report, plan=step.plan)
+            self.report = replace(self.report, plan=step.plan, mode=step.plan.mode)
         elif isinstance(step, Bootstrap):
             self.report = replace(self.report, founded=True)
         return step
@@ -253,3 +254,19 @@ def test_machines_make_a_plan_only_if_they_agree_on_the_mode() -> None:
     assert "m3 has --mode cluster, not standalone" in first.step(machines, "1").why
     third.report = replace(third.report, mode="standalone")
     assert [it.step(machines, "1").plan.mode for it in machines] == ["standalone"] * 3
+
+
+@pytest.mark.parametrize("planner_is_upgraded", [False, True])
+def test_machines_that_name_no_mode_finish_a_plan_in_cluster_mode(
+    machines: list[Machine], planner_is_upgraded: bool
+) -> None:
+    first, *others = machines
+    assert first.step(machines, "1").plan.mode == "cluster"
+    first.names_mode = not planner_is_upgraded
+    for machine in others:
+        machine.report = replace(machine.report, mode="standalone")
+    assert "m1 has --mode cluster, not standalone" in others[0].step(machines, "1").why
+    for machine in others:
+        machine.names_mode = False
+    assert found_all(machines) == "shop:1"
+    assert {it.report.plan.mode for it in machines} == {"cluster"}
