@@ -1,13 +1,13 @@
-# The settings of the chart. Each pod is a machine of eraft. Most applications need standalone mode:
+# The settings of the chart. Each pod is a machine of eraft. To install it:
 #
-#   helm install eraft deploy/chart --wait --set mode=standalone,image.repository=registry.example/eraft \
+#   helm install eraft deploy/chart --wait --set image.repository=registry.example/eraft \
 #       --set tls.secretName=eraft-tls,password.secretName=eraft-password
 #
 # docs/deploy/kubernetes.md creates that image and these two Secrets.
 
 # `standalone` for clients of a single Redis, `cluster` for those of Redis Cluster. It cannot be
-# changed later.
-mode: cluster
+# changed later. If it is empty, a new cluster gets `standalone`, and an existing one keeps its mode.
+mode: ""
 
 image:
   # Your registry's copy of what deploy/Containerfile builds.
@@ -29,14 +29,15 @@ clusterId: ""
 clusterDomain: cluster.local
 
 tls:
-  # A Secret with ca.crt, and POD.crt and POD.key of each pod, as `eraft certs` makes them.
+  # A Secret with ca.crt, and POD.crt and POD.key of each pod, as `eraft certs` makes them. The jobs
+  # and the archiver use NAME-jobs.crt and NAME-jobs.key, where NAME is that of the StatefulSet.
   secretName: ""
 clientTls:
   # A Secret with tls.crt and tls.key of any subject, such as cert-manager's, which all pods show to
   # clients. With `settings.tls_client_certs`, clients need a certificate from its ca.crt.
   secretName: ""
 password:
-  # A Secret with the password of the user `default`. It is set when the cluster is bootstrapped.
+  # A Secret with the password of the user `default`. It is set whenever that user has none.
   secretName: ""
   key: password
 # Needed without `tls` or `password`: whoever can reach the pods can then read and write everything.

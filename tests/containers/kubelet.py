@@ -1,7 +1,8 @@
 """A scheduler, kubelet and name service for the pods of a control plane.
 
-It does what the chart asks for: init containers, variables, volumes, users, probes and graceful
-deletion. It does not enforce limits of resources, and places pods by their numbers.
+It does what the chart asks for: init containers, sidecars, variables, volumes, renewed Secrets,
+users, probes and graceful deletion.
+It does not enforce limits of resources, and places pods by their numbers.
 """
 
 from __future__ import annotations
@@ -30,6 +31,8 @@ ZONES = ("a", "b", "c", "a")
 """Of the Kubernetes nodes."""
 POLL_S = 0.25
 """Probes are as frequent, so that a rollout goes on at the first moment that the pod allows."""
+RENEW_S = 2.0
+"""How often the volumes of Secrets are brought up to date."""
 
 Object = dict[str, Any]
 
@@ -78,6 +81,8 @@ class Pod:
         self._url = f"{API}/pods/{self._name}"
         self._host = self._runtime.new_host()
         self._volumes: dict[str, Path] = {}
+        self._sidecars: list[Container] = []
+        self._renew_s = 0.0
 
     def run(self) -> None:
         number = self._pod["metadata"]["labels"].get("apps.kubernetes.io/pod-index", 0)
@@ -88,8 +93,10 @@ class Pod:
         for described in self._spec.get("initContainers", ()):
             init = self._start(described)
             assert init.wait() == 0, init.output()
-        (described,) = self._spec["containers"]
-        container = self._kubelet.pods[self._name] = self._start(described)
+        described, *others = self._spec["containers"]
+        container = self._start(described)
+        self._sidecars = [self._start(it) for it in others]
+        self._kubelet.pods[self._name] = container
         if self._spec["restartPolicy"] == "Always":
             self._serve(container, described)
         else:
@@ -114,13 +121,16 @@ class Pod:
         probe, was_ready, ready_until_s = described["readinessProbe"], None, 0.0
         patience_s = probe["failureThreshold"] * probe["periodSeconds"]
         while self._stays():
-            assert container.status is None, container.output()
+            for it in (container, *self._sidecars):
+                assert it.status is None, it.output()
+            self._renew_secrets()
             if _is_ready(container, described):
                 ready_until_s = time.monotonic() + patience_s
             if (is_ready := time.monotonic() < ready_until_s) != was_ready:
                 self._report("Running", was_ready := is_ready)
         if not self._kubelet.ending.is_set():
-            assert container.stop() == 0, container.output()
+            for it in (container, *self._sidecars):
+                assert it.stop() == 0, it.output()
             self._runtime.resolve(name, "")
 
     def _work(self, container: Container) -> None:
@@ -180,10 +190,21 @@ class Pod:
             path = Path(tempfile.mkdtemp(dir=self._kubelet.memory))
         os.chown(path, 0, group)
         path.chmod(0o2775)
-        for name, content in self._files(volume).items():
-            (path / name).write_bytes(content)
-            (path / name).chmod(0o644)
+        self._fill(path, volume)
         return path
+
+    def _renew_secrets(self) -> None:
+        if time.monotonic() >= self._renew_s:
+            self._renew_s = time.monotonic() + RENEW_S
+            for volume in self._spec["volumes"]:
+                if "secret" in volume:
+                    self._fill(self._volumes[volume["name"]], volume)
+
+    def _fill(self, path: Path, volume: Object) -> None:
+        for name, content in self._files(volume).items():
+            (path / "..new").write_bytes(content)
+            (path / "..new").chmod(0o644)
+            (path / "..new").replace(path / name)
 
     def _files(self, volume: Object) -> dict[str, bytes]:
         found = {}

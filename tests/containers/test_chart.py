@@ -11,12 +11,14 @@ import pytest
 
 import eraft
 from tests.chaos.faults import both_ways
+from tests.chaos.namespaces import Network
+from tests.chaos.privileges import MISSING
 from tests.cli.local import wait_until
 from tests.containers import control_plane
 from tests.containers import kubelet as kubelets
 from tests.containers.image import ROOT
 from tests.containers.kubelet import API, DOMAIN, Kubelet
-from tests.containers.runtime import Container, Mount, Runtime, Spec
+from tests.containers.runtime import HOST, Container, Mount, Runtime, Spec
 from tests.containers.tools import need
 from tests.deploy.manual import HELM_INSTALL, SECRETS
 from tests.net.tls.company import Company
@@ -92,10 +94,19 @@ def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
     assert '"67108864"' in text
 
 
+@pytest.mark.parametrize("mode", ["standalone", "cluster", ""])
 @pytest.mark.containers
-def test_the_pods_get_the_mode() -> None:
-    text = helm("template", "--set", "insecure=true,mode=standalone").stdout
-    assert '{name: ERAFT_MODE, value: "standalone"}' in text
+def test_the_pods_get_a_mode_only_if_the_values_name_one(mode: str) -> None:
+    text = rendered("insecure=true" + (mode and f",mode={mode}"))
+    assert f'{{name: ERAFT_MODE, value: "{mode}"}}' in text
+
+
+@pytest.mark.containers
+def test_jobs_and_the_archiver_get_only_their_own_key() -> None:
+    text = rendered(f"{ARCHIVE},tls.secretName=a,backup.claimName=c,backup.restore=b")
+    pods = [it for it in text.split("\n---\n") if re.search("component: (job|archiver)", it)]
+    files = [re.findall(r"\{key: (\S+),", it) for it in pods]
+    assert files == [["ca.crt", "eraft-jobs.crt", "eraft-jobs.key"]] * 4
 
 
 @pytest.mark.containers
@@ -152,6 +163,40 @@ def test_a_companys_secret_needs_a_ca_only_to_verify_clients(verifies: str) -> N
 def test_it_has_the_version_of_eraft() -> None:
     versions = re.findall(r"^(?:appV|v)ersion: (.*)", (CHART / "Chart.yaml").read_text(), re.M)
     assert versions == [eraft.__version__] * 2
+
+
+@pytest.fixture
+def plane(tmp_path: Path) -> Iterator[control_plane.ControlPlane]:
+    """A control plane whose pods never run."""
+    if MISSING:
+        pytest.skip(f"a control plane needs {', '.join(MISSING)}")
+    need(*control_plane.TOOLS)
+    network = Network((), subnet=HOST.rpartition(".")[0])
+    with network, control_plane.started(tmp_path / "plane") as plane:
+        yield plane
+
+
+@pytest.mark.containers
+def test_a_release_keeps_its_mode_and_is_told_of_a_missing_key(plane) -> None:
+    def mode_after(script: str) -> str:
+        plane.do(script)
+        found = plane.ask("GET", "/apis/apps/v1/namespaces/default/statefulsets/eraft")
+        variables = found["spec"]["template"]["spec"]["containers"][0]["env"]
+        return next(it.get("value", "") for it in variables if it["name"] == "ERAFT_MODE")
+
+    install = "helm install eraft deploy/chart --set insecure=true"
+    upgrade = install.replace("install", "upgrade")
+    assert mode_after(install) == ""
+    assert "cannot be changed" in plane.run(f"{upgrade},mode=cluster")[1]
+    assert mode_after(f"helm uninstall eraft; {install},mode=cluster") == "cluster"
+    assert mode_after(f"{upgrade} --reuse-values") == mode_after(upgrade) == "cluster"
+    assert "cannot be changed" in plane.run(f"{upgrade},mode=standalone")[1]
+    # The first charts had no such annotation.
+    assert mode_after(f"kubectl annotate statefulset eraft eraft/mode-; {upgrade}") == "cluster"
+
+    plane.do("kubectl create secret generic old --from-literal=ca.crt=a")
+    assert "old lacks eraft-jobs.crt" in plane.run(f"{upgrade},tls.secretName=old")[1]
+    plane.do(f"{SECRETS}{upgrade},tls.secretName=eraft-tls")
 
 
 @pytest.fixture
@@ -222,10 +267,24 @@ def test_the_pods_show_clients_a_companys_secret(kubelet: Kubelet, tmp_path: Pat
     kubelet.pods["eraft-0"].do(*login, "bench", "--ops", "set", "--requests", "100")
 
 
+@pytest.mark.containers
+def test_a_pod_sees_only_its_own_key_and_gets_its_renewal(kubelet: Kubelet) -> None:
+    kubelet.plane.do(SECRETS + HELM_INSTALL)
+    pod = kubelet.pods["eraft-1"]
+    assert pod.do("find", "/etc/eraft", "-name", "*.key").split() == ["/etc/eraft/tls/eraft-1.key"]
+    files = "$(printf -- '--from-file=%s ' certs/ca.crt certs/eraft-*)"
+    kubelet.plane.do(
+        "eraft certs --cluster-id eraft --dir certs\n"
+        f"kubectl create secret generic eraft-tls {files} --dry-run=client -o json"
+        " | kubectl replace -f -"
+    )
+    wait_until(lambda: "loaded a new certificate" in pod.output(), "the pod has the renewed files")
+
+
 @pytest.mark.parametrize("mode", ["standalone", "cluster"])
 @pytest.mark.containers
 def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) -> None:
-    install = HELM_INSTALL.replace("mode=standalone", f"mode={mode}").rstrip()
+    install = HELM_INSTALL.rstrip() + (" --set mode=cluster" if mode == "cluster" else "")
     plane, pods = kubelet.plane, kubelet.pods
     plane.do(SECRETS + install)
     assert [it["zone"] for it in machines(kubelet).values()] == ["a", "b", "c"]

@@ -23,6 +23,11 @@ def test_it_has_compiled_modules_and_no_compiler(runtime: Runtime) -> None:
 
 
 @pytest.mark.containers
+def test_it_declares_the_volumes_of_both_commands(runtime: Runtime) -> None:
+    assert runtime.image.config["Volumes"].keys() == {"/var/lib/eraft", "/data"}
+
+
+@pytest.mark.containers
 def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -> None:
     volume, host = tmp_path / "volume", runtime.new_host()
     volume.mkdir()
@@ -35,7 +40,8 @@ def test_one_container_serves_and_is_healthy(runtime: Runtime, tmp_path: Path) -
     for expected in (1, 2):
         container = runtime.start(spec)
         wait_until(lambda it=container: it.run(*check).returncode == 0, "it is healthy")
-        with redis.RedisCluster(container.address, 6379) as client:
+        with redis.Redis(container.address, 6379) as client:
+            assert client.info("server")["redis_mode"] == "standalone"
             assert client.incr("starts") == expected
         assert "m1" in container.do("eraft", "status")
         assert container.stop() == 0

@@ -69,7 +69,7 @@ def test_make_dist_compiles_nothing_but_the_wheel() -> None:
 def test_the_first_example_is_the_tested_recipe_for_standalone_mode(file: str, recipe: str) -> None:
     first = re.search(r"(?m)(^#   .*\n)+", (DEPLOY / file).read_text())
     assert first and re.sub(r"(?m)^#   ", "", first[0]) == recipe
-    assert "=standalone" in recipe
+    assert "mode" not in recipe.lower()
 
 
 @pytest.mark.slow

@@ -23,6 +23,21 @@ app.kubernetes.io/component: machine
 {{ include "eraft.name" . }}-pods.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{/*
+The mode that the values name, or else the one that the release has named before. If it is empty,
+`eraft up` decides: only the volumes tell for certain whether the cluster is new.
+*/}}
+{{- define "eraft.mode" -}}
+{{ .Values.mode | default (include "eraft.earlierMode" .) }}
+{{- end -}}
+
+{{/* A release from before the annotation is in cluster mode. */}}
+{{- define "eraft.earlierMode" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "eraft.name" .) -}}
+{{ dig "eraft/mode" "cluster" .metadata.annotations }}
+{{- end -}}
+{{- end -}}
+
 {{- define "eraft.clientPort" -}}
 {{ if .Values.tls.secretName }}7379{{ else }}6379{{ end }}
 {{- end -}}
@@ -51,7 +66,7 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end -}}
 
-{{/* Lets the commands of eraft in, by the certificate of the pod ERAFT_MACHINE or by password. */}}
+{{/* Lets the commands of eraft in, by the certificate of ERAFT_MACHINE or by password. */}}
 {{- define "eraft.credentials" -}}
 {{- if .Values.tls.secretName }}
 - {name: ERAFT_TLS_CA, value: /etc/eraft/tls/ca.crt}
@@ -71,12 +86,25 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 {{- end -}}
 
-{{- define "eraft.secretVolumes" -}}
-{{- with .Values.tls.secretName }}
-- name: tls
-  secret:
-    secretName: {{ quote . }}
-{{- end }}
+{{/*
+A container that copies the pod's own TLS files into the volume `tls`, as `how` says: once, or watch.
+All pods of a StatefulSet mount the same items of a Secret, and a subPath would miss renewals.
+*/}}
+{{- define "eraft.ownKey" -}}
+{{ include "eraft.container" .root }}
+command: {{ list "sh" "-c" (.root.Files.Get "own-key.sh") "own-key" "/etc/eraft/all-tls" "/etc/eraft/tls" "$(POD)" .how | toJson }}
+env:
+  - name: POD
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+resources:
+  requests: {cpu: 20m, memory: 32Mi}
+  limits: {cpu: 20m, memory: 32Mi}
+volumeMounts:
+  - {name: all-tls, mountPath: /etc/eraft/all-tls, readOnly: true}
+  - {name: tls, mountPath: /etc/eraft/tls}
+{{- end -}}
+
+{{- define "eraft.passwordVolume" -}}
 {{- with .Values.password.secretName }}
 - name: password
   secret:
@@ -122,7 +150,7 @@ spec:
         requests: {cpu: 100m, memory: 256Mi}
         limits: {memory: 1Gi}
       env:
-        - {name: ERAFT_MACHINE, value: {{ $name }}-0}
+        - {name: ERAFT_MACHINE, value: {{ $name }}-jobs}
         - {name: ERAFT_NODE, value: {{ join "," $nodes | quote }}}
         {{- include "eraft.credentials" .root | indent 8 }}
       {{- if and .archiver .root.Values.archive.secretName }}
@@ -141,7 +169,20 @@ spec:
         - {name: backups, mountPath: /backups}
         {{- end }}
   volumes:
-    {{- include "eraft.secretVolumes" .root | indent 4 }}
+    {{- with .root.Values.tls.secretName }}
+    {{- $secret := lookup "v1" "Secret" $.root.Release.Namespace . }}
+    - name: tls
+      secret:
+        secretName: {{ quote . }}
+        items:
+          {{- range list "ca.crt" (print $name "-jobs.crt") (print $name "-jobs.key") }}
+          {{- if and $secret (not (hasKey ($secret.data | default dict) .)) }}
+          {{- fail (print "the Secret " $secret.metadata.name " lacks " . ", which the jobs need: run `eraft certs --cluster-id " ($.root.Values.clusterId | default $name | squote) " --dir certs " $name "-jobs=localhost`, and add the files to the Secret") }}
+          {{- end }}
+          - {key: {{ . }}, path: {{ . }}}
+          {{- end }}
+    {{- end }}
+    {{- include "eraft.passwordVolume" .root | indent 4 }}
     {{- if .archiver }}
     {{- $hasSpool := false }}
     {{- range .root.Values.archive.volumes }}

@@ -2,9 +2,8 @@
 {{- $wanted := int .Values.replicas }}
 {{- $removes := "pre-rollback" }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $mode := index .metadata.annotations "eraft/mode" | default "cluster" }}
-{{- if ne $mode ($.Values.mode | default "cluster") }}
-{{- fail (print "the mode cannot be changed: set mode=" $mode ", or export the data and import it into a new release") }}
+{{- if and $.Values.mode (ne $.Values.mode (include "eraft.earlierMode" $ | default "standalone")) }}
+{{- fail "the mode cannot be changed: leave the value `mode` empty, or export the data and import it into a new release" }}
 {{- end }}
 {{- $nodes := index .metadata.annotations "eraft/nodes" }}
 {{- if ne $nodes (toString $.Values.nodes) }}

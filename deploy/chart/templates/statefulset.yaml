@@ -14,7 +14,7 @@ metadata:
   labels:
     {{- include "eraft.labels" . | nindent 4 }}
   annotations:
-    eraft/mode: {{ quote .Values.mode }}
+    eraft/mode: {{ include "eraft.mode" . | quote }}
     eraft/nodes: {{ .Values.nodes | quote }}
 spec:
   serviceName: {{ $name }}-pods
@@ -57,7 +57,13 @@ spec:
             matchLabels:
               {{- include "eraft.selector" . | nindent 14 }}
       serviceAccountName: {{ $name }}
+      {{- end }}
       initContainers:
+        {{- if .Values.tls.secretName }}
+        - name: copy-key
+          {{- include "eraft.ownKey" (dict "root" . "how" "once") | nindent 10 }}
+        {{- end }}
+        {{- if .Values.zones.enabled }}
         - name: zone
           {{- include "eraft.container" . | nindent 10 }}
           command: [python3, -c, {{ .Files.Get "zone.py" | quote }}]
@@ -69,7 +75,7 @@ spec:
           volumeMounts:
             - {name: token, mountPath: /etc/eraft/token, readOnly: true}
             - {name: zone, mountPath: /etc/eraft/zone}
-      {{- end }}
+        {{- end }}
       containers:
         - name: eraft
           {{- include "eraft.container" . | nindent 10 }}
@@ -85,7 +91,7 @@ spec:
             - name: ERAFT_MACHINE
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: ERAFT_CLUSTER_ID, value: {{ .Values.clusterId | default $name | quote }}}
-            - {name: ERAFT_MODE, value: {{ quote .Values.mode }}}
+            - {name: ERAFT_MODE, value: {{ include "eraft.mode" . | quote }}}
             - {name: ERAFT_NODES, value: {{ quote .Values.nodes }}}
             - {name: ERAFT_INSECURE, value: {{ quote .Values.insecure }}}
             {{- if .Values.tls.secretName }}
@@ -136,8 +142,16 @@ spec:
             {{- if .Values.zones.enabled }}
             - {name: zone, mountPath: /etc/eraft/zone, readOnly: true}
             {{- end }}
+        {{- if .Values.tls.secretName }}
+        - name: renew-key
+          {{- include "eraft.ownKey" (dict "root" . "how" "watch") | nindent 10 }}
+        {{- end }}
       volumes:
-        {{- include "eraft.secretVolumes" . | indent 8 }}
+        {{- with .Values.tls.secretName }}
+        - {name: all-tls, secret: {secretName: {{ quote . }}}}
+        - {name: tls, emptyDir: {medium: Memory}}
+        {{- end }}
+        {{- include "eraft.passwordVolume" . | indent 8 }}
         {{- with $clientTls }}
         - {name: client-tls, secret: {secretName: {{ quote . }}}}
         {{- end }}
