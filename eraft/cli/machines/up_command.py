@@ -64,8 +64,8 @@ You can give each setting as a flag, as an environment variable such as ERAFT_DA
 a key in the TOML file, in that order of precedence. This includes the settings of
 `eraft serve`, except for its addresses and the files that --certs stands for.
 
-In paths, eraft expands ~ and $NAME. It looks for a relative path from the TOML file in the
-working directory first, and then next to the file. Use absolute paths for a service.
+In paths, eraft expands ~ and $NAME. A relative path in the TOML file counts from that
+file's directory. For a service, write an absolute data_dir.
 """
 EXAMPLES = """
   eraft up --machine m1 --machines m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3 \\
@@ -150,12 +150,11 @@ def run(args: argparse.Namespace) -> int:
     from eraft.tools.supervisor.machines.supervisor import Supervisor
 
     dependencies.check()
-    values = read(args)
-    settings = settings_of(values)
+    settings = settings_of(read(args))
     options = NodeOptions("", **settings.node_settings)
     logs.start(options.log_format)
     descriptors.raise_limit(options)
-    for remark in (*remarks(args, values), *_listens_elsewhere(settings)):
+    for remark in (*remarks(), *_listens_elsewhere(settings)):
         logger.warning("%s", remark)
     return asyncio.run(Supervisor(settings).run())
 
@@ -188,20 +187,12 @@ def _check_node_settings(values: dict[str, Any], named: dict[str, str]) -> None:
     node_settings.check(options, named)
 
 
-def remarks(args: argparse.Namespace, values: dict[str, Any]) -> Iterator[str]:
+def remarks() -> Iterator[str]:
     """Yield warnings of settings that may not mean what the operator wants."""
     yield from environment.misspelt([*_SETTINGS, *_OTHER_VARIABLES])
     file = credentials.mine.from_file
     if file is not None and file.remark:
         yield file.remark
-    path = Path(values["data_dir"])
-    is_elsewhere = args.config and Path(args.config).absolute().parent != Path.cwd()
-    is_of_file = "data_dir" not in args and not environment.text("data_dir")
-    if is_elsewhere and is_of_file and not path.is_absolute() and not path.exists():
-        yield (
-            f"{args.config}: data_dir is relative, and means the new directory {path.absolute()}"
-            " here. Write an absolute path, or a start from elsewhere will not find the data"
-        )
 
 
 def _listens_elsewhere(settings: Settings) -> Iterator[str]:

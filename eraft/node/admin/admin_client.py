@@ -20,6 +20,7 @@ from eraft.databases import DATABASES
 from eraft.errors import ProtocolError
 from eraft.metaserver import operations
 from eraft.metaserver.operations import SetUser, Upgrade
+from eraft.metaserver.users import check_blanks
 from eraft.node.admin.archive_commands import Archiving
 from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
@@ -270,6 +271,9 @@ class AdminClient:
         try:
             operation = operations.parse(words)
             if isinstance(operation, SetUser):
+                # A restore, which reserves the cluster, brings users of earlier releases back.
+                if not self._node.authenticator.copy.only:
+                    check_blanks(operation.name, operation.rules)
                 check_command_rules(operation.rules)
         except ProtocolError as error:
             self._answer(pending, {"error": str(error)})

@@ -8,6 +8,7 @@ problems name keys, so they are added for each request, by the user's permission
 from __future__ import annotations
 
 import logging
+import shlex
 from collections import Counter, deque
 from collections.abc import Iterable
 from typing import Any
@@ -153,7 +154,7 @@ class Overview:
             "past": problem.past or problem.what.removesuffix("."),
             "why": problem.why,
             "todo": problem.todo,
-            "command": command and f"{command} --node {self._node.address.admin}",
+            "command": command and f"{command} --node {shlex.quote(self._node.address.admin)}",
             "buckets": [list(it) for it in problem.ranges[:_MAX_RANGES]],
             "databases": databases_in(problem.ranges),
             "since_ms": self._wall_ms(since_s),

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from eraft.errors import ConfigError, ProtocolError
-from eraft.metaserver.users import DEFAULT, Accounts, User, read_rules
+from eraft.metaserver.users import DEFAULT, Accounts, User, check_blanks, read_rules
 from eraft.node.commands.persistence import Users
 from eraft.shardkv.permissions import check_command_rules
 from eraft.tools.dev import conf_file
@@ -95,10 +95,11 @@ def _declared(lines: Sequence[Directive], first: tuple[bytes, ...], report: Repo
         name = b"".join(line.values[:1]).decode("latin-1")
         words = [it for it in line.values[1:] if it]
         try:
-            if not name or " " in name or "\0" in name or name in users:
-                raise ProtocolError("give each user one line, and a name without spaces")
+            if not name or name in users:
+                raise ProtocolError("give each user one line, and a name")
             _check_rules(words)
             users[name] = read_rules([*first, *words])
+            check_blanks(name, users[name])
             accounts = accounts.with_user(name, ("reset", *users[name]))  # for the limits
         except ProtocolError as error:
             users.pop(name, None)

@@ -12,31 +12,21 @@ from eraft.limits import MIB
 from eraft.tools.supervisor.machines import capacity, record
 from eraft.tools.supervisor.machines.agreement import BootstrapPlan
 
-SETTINGS = 'machine = "m1"\nmachines = ["m1=127.0.0.1"]\ndata_dir = "data"\n'
+SETTINGS = 'machine = "m1"\nmachines = ["m1=127.0.0.1"]\ndata_dir = "/data"\n'
 
 
 @pytest.fixture
 def remarks(tmp_path, monkeypatch):
     """Return a function that returns what a start from a directory warns of."""
     (tmp_path / "eraft.toml").write_text(SETTINGS)
-    (tmp_path / "elsewhere").mkdir()
 
     def remarks(directory: str, *flags: str) -> list[str]:
         monkeypatch.chdir(tmp_path / directory)
         words = ["up", "--config", str(tmp_path / "eraft.toml"), *flags]
-        args = build_parser().parse_args(words)
-        return [*up_command.remarks(args, up_command.read(args))]
+        up_command.read(build_parser().parse_args(words))
+        return [*up_command.remarks()]
 
     return remarks
-
-
-def test_a_data_directory_that_other_starts_would_not_find_is_named(remarks, tmp_path):
-    (found,) = remarks("elsewhere")
-    assert f"the new directory {tmp_path}/elsewhere/data here. Write an absolute" in found
-    assert not remarks(".")
-    assert not remarks("elsewhere", "--data-dir", "data")
-    (tmp_path / "data" / "n1").mkdir(parents=True)
-    assert not remarks("elsewhere")  # it takes the one beside the file
 
 
 def test_there_are_more_nodes_if_each_takes_less_memory(monkeypatch):

@@ -187,6 +187,7 @@ def test_only_operators_get_answers_at_the_admin_port(world: World) -> None:
         ("AUTH x p", b"+OK"),
         ("STATUS", b"-NOPERM this user is no operator"),
         ("AUTH default secret", b"+OK"),
+        ('META SETUSER x "~a b"', b"-ERR Error in ACL SETUSER modifier '~a b': Syntax error"),
         ("META SETUSER x +nosuch", b"-ERR Error in ACL SETUSER modifier '+nosuch': Unknown"),
         ("STATUS", b"$"),
     ):

@@ -74,7 +74,7 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
     """
     capacity.wanted_io_thread(flags.settings.get("io_thread", ""))  # refuses before files are made
     with restated(OSError, ConfigError, f"--dir {directory}"):
-        directory.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(0o700, parents=True, exist_ok=True)
     if not cluster_file.exists(directory) and not (directory / cluster_file.LOCK).exists():
         check_empty(directory)  # before the lock file is made
     with cluster_file.locked(directory):
