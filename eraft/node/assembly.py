@@ -256,6 +256,7 @@ def _add_authenticator(node: Node) -> None:
         founds=node.node_id in node.identity.metaserver,
         has_peers=node.table.opened and len(node.table.nodes) > 1,
         insecure=node.options.insecure,
+        awaits_password=node.options.awaits_password,
     )
 
 

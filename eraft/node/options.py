@@ -209,6 +209,11 @@ class NodeOptions:
         " certificates give no access as an operator",
         "FILE",
     )
+    awaits_password: bool = _setting(
+        False,
+        "let clients wait while the user `default` is an operator without a password; the admin"
+        " port still takes the password",
+    )
 
     @property
     def election_s(self) -> float:

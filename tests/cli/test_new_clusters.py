@@ -11,7 +11,7 @@ from redis import AuthenticationError, Redis, RedisError
 
 from eraft.tools.cluster_client import admin
 from tests.cli.local import ERAFT, SEGMENT_SIZE_BYTES, WAIT_S, Local, eraft, wait_until
-from tests.cluster.nodes import Node
+from tests.cluster.nodes import Node, Wire
 
 pytestmark = pytest.mark.slow
 
@@ -157,6 +157,19 @@ def test_one_machine_protects_the_cluster_once_there_is_a_majority(local, tmp_pa
         wait_until(lambda: "cluster is open" in (tmp_path / "m0.log").read_text(), "it is open")
     with machines.up(2, "--password-file", password_file(tmp_path, "secret")):
         wait_until(lambda: "cannot check yet" in (tmp_path / "m2.log").read_text(), "it has tried")
+        with Wire(machines.clients[2]) as wire:
+            assert wire.ask("INFO").startswith(b"-LOADING")
         with machines.up(1):
             wait_for("NOAUTH", machines.clients[1])
             wait_for("cluster", machines.clients[1], "secret")
+
+
+def test_a_client_that_comes_before_the_password_does_not_get_in(node):
+    node.open(mode="standalone")
+    node.stop()
+    node.flags.append("--awaits-password")
+    with Wire(node.start().client) as early:
+        early.send(b"GET key\r\n")
+        admin.ask(node.admin, "META", "SETUSER", "default", ">secret")
+        assert early.line().startswith((b"-NOAUTH", b"-LOADING"))
+    wait_for("standalone", node.client, "secret")

@@ -29,6 +29,7 @@ WITHOUT: Final = {
     "data_dir": "give --dir",
     "client": "give --bind and --port",
     "loopback": "give --bind",
+    "awaits_password": "give --requirepass",
     **dict.fromkeys(("peer", "advertise_peer", "peers_at"), "one node has no peers"),
 }
 """The node settings that `eraft dev` does not take, each with the advice for its error message."""

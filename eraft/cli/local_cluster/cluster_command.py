@@ -98,7 +98,8 @@ def add_parser(commands: Commands) -> None:
         "open a sentinel port and a replica port on each node, for Sentinel clients",
     )
     add_timeout(start, 60.0)
-    setting_flags.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
+    without = "data_dir", "peers_at", "awaits_password", *node_settings.ADDRESSES
+    setting_flags.add_flags(start, without=without)
     add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
     shown = add_command(
         inner,

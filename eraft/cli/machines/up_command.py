@@ -119,7 +119,11 @@ _OWN: Final = {
 }
 """The settings of the machine itself, which `settings_of` checks."""
 _REQUIRED: Final = ("machines", "data_dir")
-_DERIVED: Final = {*node_settings.ADDRESSES, *node_settings.TLS_FILES, "tls_only", "peers_at"}
+_DERIVED: Final = {
+    *node_settings.ADDRESSES,
+    *node_settings.TLS_FILES,
+    *("tls_only", "peers_at", "awaits_password"),
+}
 """The settings of a node that follow from those of its machine."""
 _SETTINGS: Final = _OWN | {it: SETTINGS[it] for it in SETTINGS if it not in {*_OWN, *_DERIVED}}
 _OTHER_VARIABLES: Final = ("config", "node")

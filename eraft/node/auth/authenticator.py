@@ -138,19 +138,22 @@ class Authenticator:
         founds: bool,
         has_peers: bool,
         insecure: bool,
+        awaits_password: bool,
     ) -> None:
         """Make the authenticator of a node.
 
         `flush` makes `rows` durable soon. `ask_node` asks another node for its copy, which comes to
         `on_copy`. `on_change` is called when the users have changed. `protocol` is the version
         that the cluster uses. With `insecure`, clients on other machines need no password either.
+        With `awaits_password`, a supervisor sets a password whenever `default` has none.
         """
         self.accounts: dict[bytes, Account] = {}
         self.revision = -1
         """How often the users had been changed when this copy was made, -1 without a copy."""
         self.behind = False
-        """Whether this node's copy may be outdated: the node has heard of a newer one, or has just
-        started and heard from no other node yet. Logins and functions wait meanwhile.
+        """Whether this node's copy may be outdated: the node has heard of a newer one, has just
+        started and heard from no other node yet, or awaits the configured password. Logins and
+        functions wait meanwhile.
         """
         self._behind_s = 0.0
         """Since when this node is behind."""
@@ -169,6 +172,7 @@ class Authenticator:
         self._ask_node_s = 0.0
         """When another node may be asked next."""
         self._insecure = insecure
+        self._awaits_password = awaits_password
         self._protocol = protocol
         self._newest = 0
         """The newest revision that this node has heard of."""
@@ -289,7 +293,19 @@ class Authenticator:
             self._on_change()
 
     def _is_behind(self) -> bool:
-        return self.revision >= 0 and (self.revision < self._newest or self._unheard_ticks > 0)
+        return self.revision >= 0 and (
+            self.revision < self._newest or self._unheard_ticks > 0 or self._lacks_password()
+        )
+
+    def _lacks_password(self) -> bool:
+        """Return whether the configured password is still to come.
+
+        A supervisor without a certificate can set it only as `default`. If that user is disabled
+        or no operator, clients would wait for ever.
+        """
+        account = self.accounts[_DEFAULT]
+        is_open = account.user.enabled and account.user.any_password
+        return self._awaits_password and is_open and account.permissions.operates
 
     def tick(self) -> None:
         """Ask for the users if this node is behind."""

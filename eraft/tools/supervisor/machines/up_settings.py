@@ -131,6 +131,7 @@ class Settings:
             f"{name}={_with_offset(where, OFFSETS['peer'])}"
             for name, where in self.machines.items()
         )
+        found["awaits_password"] = bool(self.password_digest)
         if self.certs:
             found |= {"client": "", "tls_only": True, **self.tls}
         return {**found, "insecure": self.insecure, "loopback": self.loopback, **self.node_settings}
