@@ -33,11 +33,11 @@ key-value store in Python and Cython.
 
 To try it, start three nodes on this machine:
 
-  eraft cluster start --dir ./try --mode standalone
+  eraft cluster start --dir ./try
 
-In standalone mode, each node looks like one whole Redis. Job libraries such as
-Celery, RQ and Sidekiq need that mode. Without --mode, a new cluster looks like
-a Redis Cluster. You cannot change the mode later.
+Each node looks like one whole Redis, as Celery, RQ and Sidekiq expect. With
+--mode cluster, a new cluster looks like a Redis Cluster instead. You cannot
+change the mode later.
 """
 EPILOG = """
 Run `eraft COMMAND --help` for details and examples. The exit status is 0 on

@@ -129,7 +129,7 @@ def test_help_has_the_summaries_of_all_commands_in_one_column(cli):
 
 
 def test_help_suggests_standalone_mode(cli):
-    assert "eraft cluster start --dir ./try --mode standalone" in cli("--help").out
+    assert "eraft cluster start --dir ./try\n" in cli("--help").out
 
 
 @pytest.mark.slow

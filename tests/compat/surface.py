@@ -18,6 +18,7 @@ from . import fields
 from .entries import RELEASES
 
 NAMES = Path(__file__).with_name("names.py")
+FLAGS = ("--mode", "cluster", "--segment-size-bytes", "1048576")
 NEXT = RELEASES / "next-surface.txt"
 
 
@@ -44,7 +45,7 @@ def surface(python: str) -> set[str]:
         where = ("--dir", directory)
         ports = ("--base-port", str(choose_base_port(3)))
         try:
-            run(*eraft, "cluster", "start", *where, *ports, "--segment-size-bytes", "1048576")
+            run(*eraft, "cluster", "start", *where, *ports, *FLAGS)
             status = run(*eraft, "cluster", "status", *where, "--json")
             return names(python) | fields.of_cluster(Path(directory), status)
         finally:

@@ -26,7 +26,11 @@ eraft init --data-dir /var/lib/eraft --cluster-id shop --node-id $N \\
 """
 SERVE = "eraft serve --config /etc/eraft.toml"
 JOIN = "eraft meta join 1 1 2 3 --node $ADMIN:26379"
-OPEN = "eraft meta join 2 1 2 3 --node $ADMIN:26379; eraft meta open --node $ADMIN:26379"
+OPEN = """\
+eraft meta join 2 1 2 3 --node $ADMIN:26379
+eraft meta mode cluster --node $ADMIN:26379
+eraft meta open --node $ADMIN:26379
+"""
 
 
 @real
