@@ -97,7 +97,8 @@ class Cluster(LockStep):
             self._insist(operator, "META", "JOIN", Eraft.GID, *range(1, len(self.servers) + 1))
             operator.call("META", "MODE", mode)
             self._insist(operator, "META", "OPEN")
-            for index in range(len(self.servers)):
+            # In cluster mode, only a node that leads counts keys.
+            for index in range(len(self.servers) if mode == "standalone" else 1):
                 with closing(self.connect(index)) as client:
                     self._insist(client, "DBSIZE")
             roles = {it["gid"]: it["role"] for it in json.loads(operator.call("STATUS"))["groups"]}

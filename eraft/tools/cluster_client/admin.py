@@ -18,6 +18,7 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.errors import EraftError
 from eraft.net.ports.advertised import format_address, reason
+from eraft.shardkv.errors import without_code
 from eraft.tools.cluster_client import credentials
 from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.settings import address
@@ -225,7 +226,7 @@ class Connection:
         if kind == b"+":
             return rest
         if kind == b"-":
-            text = rest.decode(errors="replace").removeprefix("ERR ")
+            text = without_code(rest).decode(errors="replace")
             if text.startswith(_UNANSWERED):
                 raise Unanswered(text)
             # The hints name this command's flags, so they do not fit any other login.

@@ -12,7 +12,7 @@ from typing import Final
 from eraft.quoting import escaped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS
-from eraft.shardkv.errors import CommandError
+from eraft.shardkv.errors import CommandError, without_code
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.left_behind import Reason
 from eraft.tools.importer.replay.checkpoints import Failure
@@ -47,7 +47,7 @@ def reason_for(args: list[bytes], error: bytes) -> Reason:
         if not args[1:]:
             raise CommandFailed(f"the source has run {name}, which eraft lacks: {BY_SNAPSHOT}")
         return Reason(f"that {name} has written", "eraft lacks that command")
-    why = f" ({escaped(error.removeprefix(b'ERR '))})" if error else ""
+    why = f" ({escaped(without_code(error))})" if error else ""
     return Reason(f"that {name} has written", f"eraft refuses that form of it{why}")
 
 
