@@ -27,6 +27,6 @@ def test_all_that_releases_offered_is_there():
 def test_new_names_are_listed():
     present, listed = names(sys.executable) - released(), {*NEXT.read_text().splitlines()}
     new, gone = present - listed, listed - present
-    to_do = f"they stay for ever once they are released: check them, {UPDATE}"
+    to_do = f"programs may rely on them once they are released: check them, {UPDATE}"
     assert not new, message(new, "these names are new", to_do)
     assert not gone, message(gone, "these have vanished before their release", f"fine, {UPDATE}")
