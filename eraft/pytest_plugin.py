@@ -13,7 +13,9 @@ from typing import Final
 
 import pytest
 
-_COMMAND: Final = (sys.executable, "-P", "-m", "eraft", "dev", "--port", "0", "--json")
+_NO_LOGIN: Final = ("--user=", "--password-file=")
+"""The shell's variables may name the password of a cluster, which the node would adopt."""
+_COMMAND: Final = (sys.executable, "-P", "-m", "eraft", *_NO_LOGIN, "dev", "--port", "0", "--json")
 _WAIT_S: Final = 60.0
 """The maximum time to wait for the node's start, for its stop, and for a FLUSHALL."""
 

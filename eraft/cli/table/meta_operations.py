@@ -211,7 +211,7 @@ def run_open(args: argparse.Namespace) -> int:
     nodes = named_nodes(args)
     table = ask_metaserver(nodes, "QUERY")
     if not table["opened"]:
-        default_password.apply_login(nodes.first)
+        default_password.apply(nodes.first, default_password.login_digest())
     status = change(args, "OPEN")
     if not args.json:
         print(f"the cluster is open, in {config_table.mode(table)} mode")

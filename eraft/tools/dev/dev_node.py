@@ -19,7 +19,7 @@ from eraft.errors import ConfigError
 from eraft.metaserver import database_sizes, operations
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import Operation
-from eraft.metaserver.operations import Join, Mode, Open, ReadUsers
+from eraft.metaserver.operations import Join, Mode, Open, ReadUsers, SetUser
 from eraft.metaserver.users import DEFAULT
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
@@ -88,6 +88,13 @@ async def _serve(server: Server, work: Work) -> int:
 async def _work(server: Server, work: Work) -> None:
     await _open(server)
     await work(server)
+
+
+async def protect_default(server: Server, digest: str) -> None:
+    """Give `default` the password with this digest, if that user needs none."""
+    if server.node.authenticator.copy.users[DEFAULT].any_password:
+        await _request(server, SetUser(DEFAULT, (f"#{digest}",)))
+        await _read_users(server)
 
 
 async def set_users(server: Server, users: Users) -> None:

@@ -35,6 +35,7 @@ from eraft.tools.dev.endpoints import Sockets
 from eraft.tools.dev.plan import ANY_PORT, StartPlan
 from eraft.tools.dev.process_setup import Daemon, say
 from eraft.tools.failures import interruptible
+from eraft.tools.supervisor.lifecycle import default_password
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW, is_free
 from eraft.tools.supervisor.machines import capacity
@@ -135,6 +136,8 @@ class Start:
         self._describe_persistence(server)
         if plan.users is not None:
             await dev_node.set_users(server, plan.users)
+        if digest := default_password.login_digest():
+            await dev_node.protect_default(server, digest)
         if has_data:
             await dev_node.check_sizes(server, plan.settings.live)
         await dev_node.change_settings(server, plan.settings.live | self._shown_log_level())
@@ -183,7 +186,8 @@ class Start:
         else:
             print(self._text(urls, admin), flush=True)
         default = server.node.authenticator.copy.users[DEFAULT]
-        if DEFAULT not in (plan.users or {}) and not default.any_password:
+        is_configured = DEFAULT in (plan.users or {}) or default_password.login_digest()
+        if not (is_configured or default.any_password):
             say('`default` still has its stored password; --requirepass "" removes it')
         if plan.is_supervised:
             process_setup.notify_systemd()

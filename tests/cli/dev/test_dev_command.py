@@ -87,10 +87,14 @@ def test_the_server_ends_with_a_pytest_that_is_killed(tmp_path: Path) -> None:
 
 @pytest.mark.system
 def test_each_test_of_a_user_gets_empty_databases(
-    tmp_path: Path, pytestconfig: pytest.Config
+    tmp_path: Path, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     project = tomllib.loads((pytestconfig.rootpath / "pyproject.toml").read_text())["project"]
     (tmp_path / "test_user.py").write_text(TESTS_OF_A_USER)
+    # The user's shell may be set up for a cluster, whose password is not for this node.
+    (tmp_path / "password").touch(0o600)
+    (tmp_path / "password").write_text("secret")
+    monkeypatch.setenv("ERAFT_PASSWORD_FILE", str(tmp_path / "password"))
     result = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", project["entry-points"]["pytest11"]["eraft"]],
         cwd=tmp_path,

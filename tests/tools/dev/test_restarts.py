@@ -66,6 +66,19 @@ def test_a_start_that_declares_only_other_users_keeps_the_password_of_default(tm
         assert Redis.from_url(node.url).ping()
 
 
+@pytest.mark.slow
+def test_a_password_file_protects_default_but_replaces_no_password(tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.touch(0o600)
+    for password in ("first", "second"):
+        file.write_text(password)
+        with serving(tmp_path, *DEV, "--dir", "data", ERAFT_PASSWORD_FILE=str(file)) as node:
+            for wrong in (None, "second"):
+                with pytest.raises(AuthenticationError):
+                    Redis.from_url(node.url, password=wrong).ping()
+            assert Redis.from_url(node.url, password="first").ping()
+
+
 @pytest.mark.ci
 def test_a_start_makes_no_cache_of_a_database_with_jobs(tmp_path: Path) -> None:
     words = (*DEV, "--dir", tmp_path / "data", "--database-sizes")

@@ -18,6 +18,12 @@ def digest_of(password: bytes) -> str:
     return hashlib.sha256(password).hexdigest()
 
 
+def login_digest() -> str:
+    """Return the digest of this command's password, "" unless that belongs to `default`."""
+    login = credentials.mine
+    return digest_of(login.password) if login.user == DEFAULT else ""
+
+
 def apply(where: str, digest: str) -> int:
     """Set the password if `default` needs none; return the users' new revision, or else 0.
 
@@ -34,12 +40,6 @@ def apply(where: str, digest: str) -> int:
         _change(where, f"!{passwords[0]}", f"#{passwords[0]}", f"!{digest}")
         return 0
     return revision
-
-
-def apply_login(where: str) -> int:
-    """Call `apply` with the password of this command, unless that belongs to another user."""
-    login = credentials.mine
-    return apply(where, digest_of(login.password)) if login.user == DEFAULT else 0
 
 
 def _user(where: str) -> Any:

@@ -348,7 +348,7 @@ class Starter:
         return table
 
     def _protected(self) -> None:
-        self._users_revision = default_password.apply_login(self._where)
+        self._users_revision = default_password.apply(self._where, default_password.login_digest())
 
     def _registered(self) -> None:
         unknown = unregistered(self._table(), [node.id for node in self._cluster.nodes])

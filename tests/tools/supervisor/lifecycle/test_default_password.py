@@ -63,5 +63,5 @@ def test_the_last_password_is_never_taken_back(meta: Metaserver, monkeypatch) ->
 @pytest.mark.parametrize("user", ["", "default", "ops"])
 def test_only_the_login_of_default_becomes_its_password(meta, monkeypatch, user: str) -> None:
     monkeypatch.setattr(credentials, "mine", credentials.Credentials(user, b"secret"))
-    default_password.apply_login("")
+    default_password.apply("", default_password.login_digest())
     assert default(meta).any_password == (user != "default")
