@@ -121,29 +121,39 @@ def _reason_against_sizes(context: ServerContext, changed: dict[bytes, bytes]) -
     """Return why the databases cannot have the sizes of changed settings, b"" if they can."""
     if _SIZES not in changed and _CACHES not in changed:
         return b""
-    old = {name: _shared_value(context, name) for name in (_SIZES, _CACHES)}
-    new = {name: changed.get(name, value) for name, value in old.items()}
-    if not context.router.standalone and any(new.values()):
+    if not context.router.standalone and any(_size_settings(context, changed)):
         return b"cluster mode has no databases, so they have no sizes"
     # `only` is set while a backup is restored. A restore has to bring back the sizes of its backup,
     # so it is not checked.
     if context.authenticator.only:
         return b""
-    before = database_sizes.declared(*map(bytes.decode, old.values()))
-    after = database_sizes.declared(*map(bytes.decode, new.values()))
-    # A database with a job queue must not become a cache. Only the databases that get a new
-    # evicting policy are checked.
-    evicting = {
-        database: size.policy
-        for database, size in after.items()
-        if size.policy.evicts and (database not in before or before[database].policy != size.policy)
-    }
-    with_queue = (it for it, policy in evicting.items() if _has_queue(context, it, policy))
-    database = min(with_queue, default=None)
+    database = first_with_queue(context, new_caches(context, changed))
     if database is None:
         return b""
     advice = b"give the cache a database of its own; `eraft queues` lists the queues"
     return b"database %d has a job queue, and a cache loses keys: %b" % (database, advice)
+
+
+def new_caches(context: ServerContext, changed: dict[bytes, bytes]) -> dict[int, Policy]:
+    """Return the databases to which changed settings give a new policy that evicts keys."""
+    before = database_sizes.declared(*_size_settings(context, {}))
+    after = database_sizes.declared(*_size_settings(context, changed))
+    return {
+        database: size.policy
+        for database, size in after.items()
+        if size.policy.evicts and (database not in before or before[database].policy != size.policy)
+    }
+
+
+def first_with_queue(context: ServerContext, caches: dict[int, Policy]) -> int | None:
+    """Return the first of these databases that has a job queue, and so must not become a cache."""
+    with_queue = (it for it, policy in caches.items() if _has_queue(context, it, policy))
+    return min(with_queue, default=None)
+
+
+def _size_settings(context: ServerContext, changed: dict[bytes, bytes]) -> list[str]:
+    """Return the values of both settings that give sizes, after a change."""
+    return [changed.get(it, _shared_value(context, it)).decode() for it in (_SIZES, _CACHES)]
 
 
 def _has_queue(context: ServerContext, database: int, policy: Policy) -> bool:

@@ -16,13 +16,14 @@ import uvloop
 
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
-from eraft.metaserver import database_sizes, operations
+from eraft.metaserver import operations
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Join, Mode, Open, ReadUsers
 from eraft.metaserver.users import DEFAULT
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
+from eraft.node.commands.config_subcommands import first_with_queue, new_caches
 from eraft.node.commands.persistence import Users, changes_to
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
@@ -101,19 +102,15 @@ async def set_users(server: Server, users: Users) -> None:
 
 async def check_sizes(server: Server, changed: dict[bytes, bytes]) -> None:
     """Raise ConfigError if settings would let a database that has a job queue evict keys."""
-    before = database_sizes.declared(server.node.authenticator.copy.database_sizes)
-    after = database_sizes.declared(changed.get(b"database-sizes", b"").decode())
-    unchanged = {(at, it.policy) for at, it in before.items()}
-    caches = {
-        at for at, it in after.items() if it.policy.evicts and (at, it.policy) not in unchanged
-    }
+    context = server.node.service.context
+    caches = new_caches(context, changed)
     if not caches:
         return
     # A node that has just started does not know its queues yet.
     await _until(lambda: not server.watch.queues.searching())
-    if found := caches & server.node.observers.queue_databases():
+    if (database := first_with_queue(context, caches)) is not None:
         raise ConfigError(
-            f"database-sizes: database {min(found)} has a job queue, and a cache loses keys: give"
+            f"database-sizes: database {database} has a job queue, and a cache loses keys: give"
             " that database the policy noeviction, and the cache a database of its own"
         )
 
