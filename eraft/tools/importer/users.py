@@ -69,7 +69,7 @@ def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int
                     warn("the default user is restricted now: give eraft's commands another --user")
             count += 1
         except (ProtocolError, admin.Refused) as error:
-            is_open = name == _DEFAULT and _lets_all_in(known[DEFAULT])
+            is_open = name == _DEFAULT and known[DEFAULT].is_open
             remark = "; the cluster still lets clients in without a login" if is_open else ""
             notes.add(f"the user {shown(name)}: {error}{remark}")
     return count
@@ -77,20 +77,16 @@ def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int
 
 def _check_change(name: str, user: User, known: dict[str, User]) -> None:
     """Raise Refused if a user must not be set. Only an open default user is replaced."""
-    if name in known and not (name == DEFAULT and _lets_all_in(known[name])):
+    if name in known and not (name == DEFAULT and known[name].is_open):
         raise admin.Refused("the cluster keeps its own user of that name")
     if name == DEFAULT:
-        if _lets_all_in(user) and not _is_operator(known[name]):
+        if user.is_open and not _is_operator(known[name]):
             raise admin.Refused("the cluster keeps its own restrictions of that user")
         if not any(map(_is_operator, (known | {name: user}).values())):
             raise admin.Refused(
                 "with its rules, nobody could operate the cluster: add a user with +@admin, and"
                 " then set them with ACL SETUSER"
             )
-
-
-def _lets_all_in(user: User) -> bool:
-    return user.enabled and user.any_password
 
 
 def _is_operator(user: User) -> bool:
