@@ -69,3 +69,4 @@ VALUE_TRANSACTIONS: Final = 7  # `_EXEC_VALUE` is logged: a transaction that ret
 
 ORDERED_TIES: Final = 8  # long members of sorted sets are in the order of all their bytes
 REFUSAL_CODES: Final = 8  # tokens keep the codes REFUSED and BUG; OBJECT IDLETIME is refused
+REPLAY_ENDS_POPS: Final = 8  # `_REPLAY` refuses the pops that wait in its database

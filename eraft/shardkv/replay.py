@@ -18,6 +18,9 @@ A command that fails does not stop the others. The checkpoint then gets the inde
 commands and the number of all commands, as in `failed 1 7 of 12`. So a client that has lost the
 reply still learns which keys to repair. Before protocol 5 it gets only the first: `failed 1`.
 
+A replay would overwrite what clients write, and a failed import empties its databases. So while a
+database has a checkpoint, its leader refuses the writes of clients: see `refuses`.
+
 The reply has the checkpoint, the number of the database's keys including expired ones, and the
 first error, if any. If `key` is one of `fence.KEYS`, the command restores a backup instead.
 """
@@ -28,8 +31,9 @@ from typing import Final
 from eraft import databases, features
 from eraft._impl import apply
 from eraft._impl import row_codec as codec
-from eraft.shardkv import transactions
+from eraft.shardkv import flushes, transactions
 from eraft.shardkv.command_table.specs import Kind
+from eraft.shardkv.errors import limit_error
 from eraft.storage.replica_rows import ReplicaRows
 
 REPLAY: Final = b"_REPLAY"
@@ -42,6 +46,11 @@ UNCOUNTED: Final = -1
 CHECKPOINT: Final = b"__eraft_replay__"
 CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
 """The key of the checkpoint, with its tag, for each database."""
+UNDER_WAY: Final = limit_error(
+    b"an import into this database is not finished, and could destroy this write. Finish it with"
+    b" `eraft import --cut-over`, adding `--without-source` if the source is lost, or empty the"
+    b" database with FLUSHDB"
+)
 
 _OF: Final = b" of "
 _CLOCK_HEAD: Final = b"*2\r\n$%d\r\n%b\r\n" % (len(CLOCK), CLOCK)
@@ -57,7 +66,14 @@ def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
     database = databases.BY_BUCKET.get(bucket)
     if database is None:
         return False
-    return rows.head(codec.data_key(rows.data_prefix, CHECKPOINTS[database])) is not None
+    row_key = codec.data_key(rows.data_prefix, CHECKPOINTS[database])
+    return not rows.key_index.lacks(row_key) and rows.head(row_key) is not None
+
+
+def refuses(write: list[bytes]) -> bool:
+    """Return whether a replay refuses a client's write. Those that end the replay pass."""
+    deletes_checkpoint = write[0] == b"DEL" and all(key in CHECKPOINTS for key in write[1:])
+    return not (write[0] in flushes.NAMES or deletes_checkpoint)
 
 
 def failed_checkpoint(errors: list[bytes], protocol: int) -> bytes:

@@ -16,7 +16,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from eraft import features, limits
+from eraft import databases, features, limits
 from eraft._impl import apply, hashing, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import pending_replies
@@ -99,6 +99,9 @@ class ShardStateMachine(EntryExecutor):
         """The collections whose largest element may have gone."""
         self.read_budget_bytes = 0
         """The memory for reads, if that is more than the logged budget: they need no disk."""
+        self.replayed: set[int] = set()
+        """The buckets that have the checkpoint of an import, so that admission need read no row.
+        `_REPLAY` adds its bucket at once, and the leader calls `find_replayed` for the rest."""
         self._long_reads: set[ReadView] = set()
         self._moves = Moves(rows, self.ownership, self.tokens)
         self._others = {
@@ -218,6 +221,14 @@ class ShardStateMachine(EntryExecutor):
         """Return whether a restore or a live import decides which keys a bucket has."""
         return bucket in self.ownership.fenced or replay.is_under_way(self.rows, bucket)
 
+    def find_replayed(self) -> None:
+        """Bring `replayed` up to date with the rows."""
+        # In the middle of an entry, a replayed FLUSHDB may have deleted a checkpoint for a moment.
+        if not self.rows.partial:
+            self.replayed.clear()
+        served = (it for it in databases.BUCKET_OF if self.ownership.served[it])
+        self.replayed.update(it for it in served if replay.is_under_way(self.rows, it))
+
     def _discard(self, args: list[bytes]) -> Reply:
         """`_DISCARD`: evict a key of a cache, except during a restore or a live import."""
         bucket = hashing.bucket_of(args[1]) if len(args) == 3 else -1
@@ -328,6 +339,9 @@ class ShardStateMachine(EntryExecutor):
         present = found[2] if found else b""
         error = None
         if present == expected:
+            self.replayed.add(bucket)
+            if data.protocol >= features.REPLAY_ENDS_POPS:
+                yield from self.tickets.refuse_pops(bucket, replay.UNDER_WAY)
             errors = yield from self._execute_replayed(
                 key.removesuffix(replay.CHECKPOINT), commands
             )

@@ -78,13 +78,14 @@ class Admission:
         """Return the admitted commands one by one."""
         return [*relay_frames.split(self.commands)] if self._scanner.count else self._read
 
-    def replace_refused(self, is_fenced: bool) -> None:
-        """Replace each admitted command that a fence or a lack of room refuses with its error."""
+    def replace_refused(self, bucket: int, is_fenced: bool) -> None:
+        """Replace each admitted command that the leader refuses with its error."""
+        shard = self._shard
         commands = self._read = self.split()
         for index, args in enumerate(commands):
             # A published message changes no key, so the fence lets it pass.
             is_loading = is_fenced and args[0] not in pubsub.LOGGED
-            if refusal := fence.LOADING if is_loading else self._shard.refusal_of(args):
+            if refusal := fence.LOADING if is_loading else shard.refusal_of_relayed(bucket, args):
                 commands[index] = [transactions.ERROR, bytes(refusal)]
         self.commands = resp.encode(commands, 0, len(commands), 2)
 

@@ -155,7 +155,7 @@ class WriteSetRequest:
         except CommandError as unknown:  # nothing has run, so the token stays unused
             return Outcome(script.encode(unknown.reply, None))
         may_refuse = shard.may_refuse(calls.bucket)
-        if command and may_refuse and (refusal := self._refusal(shard, command)):
+        if command and may_refuse and (refusal := self._refusal(shard, calls, command)):
             # Nothing is logged, so the token stays unused.
             return Outcome(script.encode(refusal, None), drops_writes=True)
         if pop is not None:
@@ -174,15 +174,20 @@ class WriteSetRequest:
             key = self.invocation.keys[0]
         self.caller.context.stopped_scripts.note(self.caller.session.database, key, reason)
 
-    def _refusal(self, shard: ShardReplica, command: list[bytes]) -> bytes | None:
-        """Return the error if there is no room for the request, otherwise None.
+    def _refusal(
+        self, shard: ShardReplica, calls: ScriptCalls, command: list[bytes]
+    ) -> bytes | None:
+        """Return the error if the leader refuses the request, otherwise None.
 
         A transaction without scripts has the urgency of its commands as sent. Its logged writes may
         look less urgent, because they lack a worker's DEL of an absent key.
         """
         args = self.args
         is_known = args[0] == EXEC and all(it[0] not in SCRIPTS for it in transactions.parts(args))
-        return shard.refusal_of(args if is_known else command)
+        request = args if is_known else command
+        if self.caller.session.standalone:
+            return shard.refusal_of_relayed(calls.bucket, request)
+        return shard.refusal_of(request)
 
     def _pop(self, calls: ScriptCalls, reply: Any) -> list[bytes] | None:
         """Return the only write of a script that has run, if that is a pop which takes a ticket."""

@@ -159,9 +159,9 @@ class BatchServer:
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)
-        # Each write that a fence, a full disk or a full database refuses becomes its error.
+        # Each write that a fence, an import or a lack of room refuses becomes its error.
         if is_fenced or shard.may_refuse(batch.bucket):
-            admission.replace_refused(is_fenced)
+            admission.replace_refused(batch.bucket, is_fenced)
         # Even a fenced batch is logged: an earlier attempt may have been executed before the fence.
         if is_fenced or not admission.needs_write_set:
             shard.add(batch.command(admission.commands), batch, admission.cost_bytes)

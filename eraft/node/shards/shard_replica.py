@@ -17,6 +17,7 @@ from typing import Any
 
 from eraft import databases, features, limits
 from eraft._impl import apply, connection_input, hashing, resp
+from eraft.node.admission.full_disks import writes_in
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import StoredReplica
@@ -28,7 +29,7 @@ from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.node.shards.slow_reads import SlowReads
 from eraft.raft.kinds import READ_INDEX
 from eraft.raft.quorum import VoteResult, vote_result
-from eraft.shardkv import idempotency, transactions
+from eraft.shardkv import idempotency, replay, transactions
 from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.types import Message
@@ -76,6 +77,7 @@ class ShardReplica(ShardBase):
         self.sizes.tick()
         if self.serving:
             self._clock.on_leader_tick()
+            self._find_replayed()  # a restore may have brought a checkpoint as an ordinary key
             self.proposing.maintain()
             self.scripts.end_prefetches()
             self._probe_disk()
@@ -85,8 +87,10 @@ class ShardReplica(ShardBase):
         super().tick()
 
     def may_refuse(self, bucket: int) -> bool:
-        """Return whether the disks, or the bucket's database, are too full for some writes."""
-        return self.refusal is not None or (bucket in self.sized and self.sized[bucket].may_refuse)
+        """Return whether an import, full disks or a full database refuse some writes there."""
+        if self.refusal is not None or bucket in self.state_machine.replayed:
+            return True
+        return bucket in self.sized and self.sized[bucket].may_refuse
 
     def refused_urgency(self, bucket: int) -> int:
         """Return the highest urgency of the writes to a bucket that are refused, 0 for none."""
@@ -98,14 +102,29 @@ class ShardReplica(ShardBase):
         refusal = self.expensive.refusal_of(args)
         if refusal is None and self.sized:
             refusal = self.sizes.refusal_of(args)
-        if refusal is not None and args[0] == idempotency.ONCE and self._has_executed(args):
-            # The request has already taken effect, but a refusal would tell its client the
-            # opposite.
-            return None
-        return refusal
+        return None if refusal is None or self._has_executed(args) else refusal
+
+    def refusal_of_relayed(self, bucket: int, args: list[bytes]) -> resp.ReplyError | None:
+        """Return the same for a client in standalone mode, which an import keeps out too.
+
+        The importer itself sends ERAFT.STORED, so its commands are not relayed.
+        """
+        is_replayed = bucket in self.state_machine.replayed
+        if is_replayed and any(replay.refuses(write) for _, write in writes_in(args)):
+            return None if self._has_executed(args) else replay.UNDER_WAY
+        return self.refusal_of(args)
+
+    def _find_replayed(self) -> None:
+        if self.serving and self.host.table.mode == databases.STANDALONE:
+            self.state_machine.find_replayed()
 
     def _has_executed(self, request: list[bytes]) -> bool:
-        """Return whether the group knows the token of an `_ONCE`."""
+        """Return whether a request is an `_ONCE` whose token the group knows.
+
+        Such a request has already taken effect, but a refusal would tell its client the opposite.
+        """
+        if request[0] != idempotency.ONCE:
+            return False
         _, key, token, *_ = request
         name = idempotency.name_of(hashing.bucket_of(key), token)
         return self.state_machine.tokens.find(name, self.clock_ms) is not None
@@ -251,6 +270,7 @@ class ShardReplica(ShardBase):
         self._clock.on_serving_changed()
         if self.serving:
             self.loads = Loads(self.turn.now_s)
+            self._find_replayed()
         else:
             self.host.listener.on_deposed(self.gid)
             self.proposing.refuse_batch(NOT_APPLIED)
@@ -266,6 +286,8 @@ class ShardReplica(ShardBase):
     def on_applied(self) -> None:
         if self.rows.events:
             self.ring.collect(self.applied, self.turn.now_s)
+        if self.state_machine.replayed or self.ownership.version != self._ownership:
+            self._find_replayed()
         if self.ownership.version != self._ownership:
             self._ownership = self.ownership.version
             self.proposing.on_ownership_changed()

@@ -187,7 +187,6 @@ class Request:
             server.wait_for_batch(self, True)
         else:
             bucket, _ = self._key
-            # The disks or the database are so full that some writes are refused.
             if shard.may_refuse(bucket):
                 args[CALLS_AT:] = map(self._unless_refused, args[CALLS_AT:])
                 if shard.refused_urgency(bucket) >= Urgency.EXCHANGE:
@@ -214,8 +213,12 @@ class Request:
         return True
 
     def _unless_refused(self, call: bytes) -> bytes:
-        """Return a call, or its error if there is no room for it."""
-        refusal = self.shard.refusal_of(calls.split(call)[1])
+        """Return a call, or its error if the leader refuses it."""
+        bucket, _ = self._key
+        tag, args = calls.split(call)
+        shard = self.shard
+        # Only the call of a client in standalone mode has a tag.
+        refusal = shard.refusal_of_relayed(bucket, args) if tag else shard.refusal_of(args)
         return calls.encode(b"", [ERROR, bytes(refusal)]) if refusal else call
 
     def resolve(self, replies: list[Any], start: int) -> None:

@@ -19,6 +19,7 @@ from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
 from eraft.errors import InvariantViolation
 from eraft.shardkv import batches, fence, waits
+from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
@@ -286,6 +287,16 @@ class TicketTable:
             session = session._replace(evictions=session.evictions + RETURN)
             self.records.put_session(bucket, node, session)
         yield from self._take_back(tickets)
+
+    def refuse_pops(self, bucket: int, refusal: resp.ReplyError) -> Steps:
+        """Fill the waiting tickets of a bucket with an error, except for those that only read."""
+        self._begin_work()
+        for ticket in self.index.of_bucket(bucket) if bucket in self.index.buckets() else ():
+            if ticket.state is _WAITING and spec_of(ticket.call.args).kind is Kind.WRITE:
+                self.index.leave_lines(ticket)
+                self.index.settle(ticket, _FILLED, encode_reply(refusal))
+                if self._is_turn_over(len(ticket.call.conditions)):
+                    yield
 
     def on_flushed(self, only_bucket: int | None = None) -> None:
         """Called when all keys were deleted, or those of one bucket: no element comes back."""

@@ -245,8 +245,8 @@ def _replay(
         checked = append_only.check(parts, waivers)
     target.size_limits.warn(None, brings_all=True)  # only the replay shows what its writes leave
     try:
-        # Each database gets a checkpoint, by which each write takes effect exactly once. This needs
-        # empty databases, so `discard` may simply empty them after a failure.
+        # Each database gets a checkpoint, by which each write takes effect exactly once. The
+        # databases are empty and refuse clients, so `discard` may empty them after a failure.
         replayer.checkpoints.begin(
             replayer.tags.values(),
             secrets.token_hex(8),

@@ -4,6 +4,7 @@ import random
 from pathlib import Path
 
 from eraft.cli.main import main
+from eraft.tools.cluster_client import admin
 from tests.cli.local import wait_until
 from tests.cluster import migration
 from tests.cluster.migration import Following, call
@@ -30,6 +31,19 @@ class Moving:
         return self.run(
             f"redis://{where}", "--cut-over", "--spool", self.directory / "spool", *flags
         )
+
+    def write_as_tool(self, name: str, key: str, *rest: str) -> None:
+        """Write to database 0 after ERAFT.STORED, which an import does not keep out."""
+        where = self.front
+        while True:
+            with admin.Connection(where) as connection:
+                connection.call("ERAFT.STORED")
+                try:
+                    connection.call(name, "{db0}" + key, *rest)
+                    return
+                except admin.Refused as refusal:
+                    code, *_, where = str(refusal).split()
+                    assert code == "MOVED", refusal
 
     def left_out(self) -> list[str]:
         """Return the keys in the report, each after its database."""

@@ -6,6 +6,7 @@ import subprocess
 from contextlib import AbstractContextManager, suppress
 
 import pytest
+from redis import ResponseError
 
 from eraft.cli.flags.cluster_flags import all_nodes
 from eraft.cli.main import build_parser, main
@@ -88,7 +89,7 @@ def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) 
     call(redis, "DEL", "a")
     for _ in range(100):
         call(redis, "SET", "b", "x" * 10_000)
-    call(moving.front, "RPUSH", "jobs", "of a client")
+    moving.write_as_tool("RPUSH", "jobs", "of a tool")
     status, said = moving.cut_over(redis)
     assert (status, "add --replace" in said, call(moving.front, "LLEN", "jobs")) == (1, True, 1)
     status, said = moving.cut_over(redis, "--replace")
@@ -109,14 +110,23 @@ def test_a_source_that_has_freed_its_backlog_is_copied_anew(moving, redis) -> No
     assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"new"]
 
 
-def test_a_follower_that_was_killed_in_its_snapshot_deletes_no_key_of_a_client(moving, redis):
+def test_a_follower_that_was_killed_in_its_snapshot_deletes_no_key_of_a_tool(moving, redis):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(replayer.Replayer, "add_string", interrupt)
         assert moving.cut_over(redis, "--follow")[0] != 0
-    call(moving.front, "RPUSH", "jobs", "of a client")
+    moving.write_as_tool("RPUSH", "jobs", "of a tool")
     with moving.follow(redis) as following:
         following.wait_for("caught up")
     assert call(moving.front, "EXISTS", "a", "b", "jobs") == 3
+
+
+def test_a_producer_that_is_switched_too_early_is_refused_until_the_cut_over(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        with pytest.raises(ResponseError, match="an import into this database is not finished"):
+            call(moving.front, "RPUSH", "jobs", "too early")
+        assert moving.cut_over(redis)[0] == 0
+    assert call(moving.front, "RPUSH", "jobs", "in time") == 1
 
 
 def interrupt(*_args: object) -> None:
@@ -303,7 +313,10 @@ def test_an_option_that_eraft_lacks_costs_a_file_its_keys_and_a_follower_nothing
 def test_a_copy_that_differs_is_not_cut_over(moving, redis, at_source, command, complaint) -> None:
     with moving.follow(redis) as following:
         following.wait_for("caught up")
-        call(redis if at_source else moving.front, *command.split())
+        if at_source or command == "FLUSHALL":
+            call(redis if at_source else moving.front, *command.split())
+        else:
+            moving.write_as_tool(*command.split())
         call(redis, "INCR", "a")
         assert moving.cut_over(redis)[0] == 1
         assert following.process.wait(WAIT_S) == 1

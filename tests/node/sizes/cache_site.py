@@ -2,6 +2,7 @@
 
 from eraft import databases, limits
 from eraft.diagnosis import usage_problems
+from eraft.shardkv import replay
 from eraft.storage import rows as layout
 from eraft.tools.cluster_client.admin import encode
 from tests.node.monitoring.site import SAMPLE, Site
@@ -23,6 +24,7 @@ class CacheSite(Site):
     ) -> None:
         super().__init__(groups=groups)
         self.policy = policy
+        self._monkeypatch = monkeypatch
         monkeypatch.setattr(limits, "MIN_DATABASE_BYTES", 1)
         self.written = 0
         self.do("SELECT 1")
@@ -46,6 +48,11 @@ class CacheSite(Site):
         received = self.ask(*words)
         assert b"\n-" not in b"\n" + received, received[:300]
         return received
+
+    def begin_import(self, *commands: str | bytes) -> None:
+        """Set the checkpoint of a live import. This client may still write, as the importer may."""
+        self._monkeypatch.setattr(replay, "refuses", lambda _write: False)
+        self.do("SET __eraft_replay__ 1", *commands)
 
     def set_caches(self, value: str) -> bytes:
         """Give sizes to databases, as in `1=2gb 3=16mb`, with the policy of this site."""

@@ -135,7 +135,7 @@ def test_a_leader_with_outdated_settings_evicts_nothing(site):
 
 
 def test_a_live_import_decides_alone_which_keys_there_are(site):
-    site.do("SET __eraft_replay__ 1")
+    site.begin_import()
     assert site.write(2) > 2 * SIZE
     site.do("DEL __eraft_replay__")
     site.tick(3)

@@ -90,7 +90,7 @@ def test_false_matches_hide_no_job_of_bull(site, monkeypatch, key):
 
 
 def test_a_queue_whose_keys_are_imported_one_by_one_is_examined_at_the_end(site):
-    site.do("SET __eraft_replay__ 1")
+    site.begin_import()
     for command in bullmq():
         site.do(command)
         site.tick(2 * SAMPLE)
@@ -130,7 +130,7 @@ def test_hashes_are_evicted_while_a_busy_queue_keeps_them_unwritten(monkeypatch)
 
 
 def test_an_import_that_overfills_the_cache_is_searched_before_any_eviction(site):
-    site.do("SET __eraft_replay__ 1", *bullmq())
+    site.begin_import(*bullmq())
     site.write(2, f"SET page:# {VALUE}")
     site.do("DEL __eraft_replay__")
     turn_over(site)
@@ -139,7 +139,7 @@ def test_an_import_that_overfills_the_cache_is_searched_before_any_eviction(site
 
 def test_false_matches_that_pile_up_during_an_import_hide_no_job(site, monkeypatch):
     monkeypatch.setattr(limits, "KEYS_MATCHED", 2)
-    site.do("SET __eraft_replay__ 1", "LPUSH other:wait 1", "LPUSH other:active 1")
+    site.begin_import("LPUSH other:wait 1", "LPUSH other:active 1")
     site.tick(2 * SAMPLE)
     site.do(*bullmq())
     site.tick(2 * SAMPLE)
@@ -156,7 +156,7 @@ def search(site: CacheSite, queues: QueueSearch, *found: QueueId) -> None:
 
 
 def test_a_search_that_an_import_interrupts_clears_no_key(site):
-    site.do("SET __eraft_replay__ 1", *bullmq())
+    site.begin_import(*bullmq())
     queues = QueueSearch(shard_of(site.world, 1), 1)
     search(site, queues, MAIL)
     assert not queues.are_known

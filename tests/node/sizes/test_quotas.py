@@ -216,7 +216,7 @@ def test_short_disks_treat_a_quota_like_any_database_of_jobs(site):
 
 @pytest.mark.parametrize("times", [1.15, 2])
 def test_a_live_import_may_exceed_a_quota_and_leaves_a_reserve(site, times):
-    site.do("SET __eraft_replay__ 1")
+    site.begin_import()
     assert site.write(times, PUSH) > 1.1 * SIZE
     site.do("DEL __eraft_replay__")
     site.tick(1)
@@ -239,7 +239,7 @@ def test_a_write_of_a_tool_that_waits_is_redirected_when_its_leader_goes(monkeyp
 
 def test_short_disks_do_not_stop_a_live_import_into_a_cache(monkeypatch):
     site = CacheSite(monkeypatch, policy="allkeys")
-    site.do("SET __eraft_replay__ 1")
+    site.begin_import()
     site.measure(-1)
     assert site.ask("SET k v") == OK
 

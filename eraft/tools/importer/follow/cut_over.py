@@ -135,8 +135,8 @@ class CutOver:
                 if time.monotonic() - self._different_s < _DIFFERENT_S:
                     return why
                 raise CommandFailed(
-                    f"{why}, so the cut-over is cancelled. If a client has written to the cluster,"
-                    " stop it, empty the cluster (FLUSHALL), and run --follow again"
+                    f"{why}, so the cut-over is cancelled. Empty the cluster (FLUSHALL), and run"
+                    " --follow again"
                 )
         return ""
 

@@ -281,11 +281,13 @@ class LiveImport:
     def _begin(self) -> None:
         """Empty the databases of this run, and begin a new run."""
         checkpoints = self.replayer.checkpoints
+        # A leader of a release before protocol 8 lets clients write, and a killed importer may not
+        # have finished its check that the databases were empty. So the keys may be a client's.
         if not (self._has_begun or self._replaces) and (keys := checkpoints.count_own()):
             raise CommandFailed(
                 "the earlier import cannot be resumed, and its databases have"
-                f" {counted(keys, 'key')}. Clients may have written some since. To delete them all"
-                f" and copy the source again, add {Existing.REPLACE}"
+                f" {counted(keys, 'key')}. To delete them all and copy the source again, add"
+                f" {Existing.REPLACE}"
             )
         self._spool.clear()
         checkpoints.discard()
@@ -428,14 +430,14 @@ class LiveImport:
         return why
 
     def _on_failure(self, failure: Failure, losses: list[Loss]) -> None:
-        """Stop if the cluster has another writer. Otherwise keep the losses for a later process."""
+        """Stop if the copy is wrong. Otherwise keep the losses for a later process."""
         if failure.error in _OTHER_VALUE:
             args = failure.commands[failure.indexes[0]]
             key = validation.keys_of(validation.lookup(args), args)[0]
             raise CommandFailed(
                 f"{escaped(args[0])} has failed on the key {self._sender.name_of(key)}:"
-                f" {escaped(failure.error)}. So a client has written to the cluster: stop it,"
-                " empty the cluster (FLUSHALL), and run --follow again"
+                f" {escaped(failure.error)}. So the copy differs from the source: empty the cluster"
+                " (FLUSHALL), and run --follow again"
             )
         self._progress.losses += (
             (offset, number, key.decode("latin-1"), *why) for offset, (number, key), why in losses

@@ -88,6 +88,8 @@ class Checkpoints:
         self._ends: dict[int, int] = {}
         """By database: the end of the last write that was added."""
         self._batches: defaultdict[int, _Batch] = defaultdict(_Batch)
+        self._owns_keys = True
+        """Whether `discard` may delete keys. While a run begins, they can only be a client's."""
 
     def begin(self, tags: Iterable[bytes], run: str, *, replaces: bool = False) -> None:
         """Begin a run in the databases with these tags, which must be empty unless `replaces`."""
@@ -96,20 +98,32 @@ class Checkpoints:
             if replaces:
                 checkpoint = self._read(database).checkpoint
                 self._request(database, checkpoint, b"", [admin.encode("FLUSHDB")])
+            self._refuse_checkpoint(database)
             self._refuse_keys(database)
+        self._owns_keys = False
         self.run = run
         self.offsets = dict.fromkeys(databases, _IN_SNAPSHOT)
         self._values = dict.fromkeys(databases, b"")
         self._ends = self.offsets.copy()
-        for database in databases:
-            self._execute(database, [])
+        try:
+            for database in databases:
+                self._execute(database, [])
+                # The leader refuses clients once it has applied the checkpoint. Each write that it
+                # has admitted before then is in the log ahead of this second count.
+                self._refuse_keys(database)
+        except CommandFailed:
+            self.discard()
+            raise
+        self._owns_keys = True
 
-    def _refuse_keys(self, database: int) -> None:
+    def _refuse_checkpoint(self, database: int) -> None:
         if self._read(database).checkpoint:
             raise CommandFailed(
                 f"database {database} of the cluster has keys of a running or abandoned import. To"
                 " start again, stop that import and add --replace, which deletes them"
             )
+
+    def _refuse_keys(self, database: int) -> None:
         if keys := self.count(database):
             raise CommandFailed(
                 f"database {database} of the cluster has {counted(keys, 'key')}, but this import"
@@ -146,10 +160,11 @@ class Checkpoints:
     def discard(self) -> None:
         """Empty the databases of this run, as far as it has come."""
         self._batches.clear()
+        commands = [admin.encode("FLUSHDB")] if self._owns_keys else []
         for database in list(self._values):
             own = (self.run.encode(), replay.FAILED)
             while (value := self._read(database).checkpoint).startswith(own):
-                self._request(database, value, b"", [admin.encode("FLUSHDB")])
+                self._request(database, value, b"", commands)
             del self._values[database]
 
     def count_own(self) -> int:
