@@ -48,8 +48,8 @@ CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
 """The key of the checkpoint, with its tag, for each database."""
 UNDER_WAY: Final = limit_error(
     b"an import into this database is not finished, and could destroy this write. Finish it with"
-    b" `eraft import --cut-over`, adding `--without-source` if the source is lost, or empty the"
-    b" database with FLUSHDB"
+    b" `eraft import --cut-over`. If it was abandoned, keep the keys that have arrived with"
+    b" `DEL __eraft_replay__`"
 )
 
 _OF: Final = b" of "

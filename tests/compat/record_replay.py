@@ -3,8 +3,11 @@
 from eraft import features, limits
 from eraft._impl import resp
 from eraft.shardkv import batches, fence, replay
+from eraft.shardkv.tickets.messages import Head
 from tests.compat.entries import Entry
+from tests.compat.record_batches import BUCKET, TAG
 from tests.compat.record_budget import config
+from tests.compat.record_tickets import message
 from tests.compat.recorded import Recorded
 
 
@@ -58,4 +61,24 @@ def restored() -> list[Entry]:
     return group.entries
 
 
-PARTS = (replayed, failures, restored)
+def _tickets(name: str, protocol: int) -> list[Entry]:
+    """Blocked commands that wait when a replay begins, and the writes that they wait for."""
+    group = Recorded(name)
+    group.configure(protocol=protocol)
+    group.entry(message(Head(BUCKET, 1, 1, 1, 0), "BRPOP #l 0 | XREAD BLOCK 0 STREAMS #s 0"))
+    tag = TAG.decode()
+    logged = request(b"", b"1", f"RPUSH {tag}l a", f"XADD {tag}s 1 f v")
+    group.entry([replay.REPLAY, TAG + replay.CHECKPOINT, *logged[2:]])
+    assert group.execute("LLEN", f"{tag}l") == (protocol >= features.REPLAY_ENDS_POPS)
+    return group.entries
+
+
+def filled_pops() -> list[Entry]:
+    return _tickets("pops that a replay fills", features.COUNTED_RETURNS)
+
+
+def refused_pops() -> list[Entry]:
+    return _tickets("pops that a replay refuses", features.REPLAY_ENDS_POPS)
+
+
+PARTS = (replayed, failures, restored, filled_pops, refused_pops)
