@@ -101,6 +101,10 @@ ITEM_BYTES = 600
 # longer name is cut off and ends with its SHA-256, and the whole name is stored with the value.
 ITEM_NAME_BYTES = 512
 
+# A new member of a sorted set puts this many long members in order that an earlier release has
+# stored with the same score and first bytes. More stay as they are, and lexical ranges are refused.
+OLD_TIES_ORDERED = 1024
+
 # A command that removes up to this many adjacent elements deletes their pages itself. If it removes
 # more, whole subtrees become garbage without being read, and are swept later.
 REMOVED_AT_ONCE = 256

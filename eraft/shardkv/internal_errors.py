@@ -26,7 +26,7 @@ are control flow."""
 
 REPLY: Final = limit_error(b"internal error", BUG)
 """If the command has an idempotency token, this reply is stored in a row, which the digest covers.
-So the text must never change."""
+So the text after the code must never change."""
 
 counts: Final[Counter[tuple[bytes, type[Exception]]]] = Counter()
 """The internal errors of this process, by command and kind of exception."""

@@ -88,11 +88,11 @@ def execute(
     Args:
         args: The command, of `Kind.KEYSPACE` and without the flag `write`.
         shards: The groups whose keys are the node's; no bucket is owned by two of them.
-        random_u64: A random number below 2**64; only RANDOMKEY uses it.
+        random_u64: A random number below 2**64; RANDOMKEY and the cursor of SCAN use it.
         encoder: Encodes a list of keys while they are read. Its CommandError ends the command.
         times_ms: The present time of each group when the command was first attempted.
     """
-    return _begin(Space(shards, random_u64, times_ms), args, encoder)
+    return _begin(_Groups(shards, random_u64, times_ms), args, encoder)
 
 
 def execute_in_database(
@@ -244,6 +244,10 @@ class Space:
         """Count the keys."""
         return count_all(self.shards)
 
+    def cursor_between(self, passed: int, following: int) -> int:
+        """Return the cursor of a SCAN that has passed one position, and goes on at another."""
+        return following
+
     def names(self, row_keys: list[bytes]) -> list[bytes]:
         """Return the keys of these rows as clients know them."""
         return row_slices.tails(row_keys, layout.NAME_OFFSET + len(self.tag))
@@ -295,6 +299,15 @@ class Space:
             while excess_bytes >= max_bytes:  # a huge row counts as several slices
                 excess_bytes -= max_bytes
                 yield [], []
+
+
+class _Groups(Space):
+    """The keys of a node in cluster mode, which tells its open scans apart by their cursors."""
+
+    def cursor_between(self, passed: int, following: int) -> int:
+        """Draw one of the positions that mean the same, from the bucket of `following`."""
+        lowest = max(passed + 1, bucket_at(following) << _HASH_BITS)
+        return following - self.random_u64 % (following - lowest + 1)
 
 
 class _Database(Space):
@@ -438,7 +451,7 @@ def scan(
     count: int = 10,
     kind: bytes | None = None,
 ) -> Slices:
-    """The cursor is the position of the next key. Keys with one position share a reply."""
+    """The cursor is a position just before the next key. Keys with one position share a reply."""
     wanted = Pattern(pattern)
     kind = kind and kind.lower()
     found: list[Reply] = []
@@ -459,11 +472,12 @@ def scan(
         size_bytes += sum(map(len, names))
         if size_bytes > limits.REPLY_SIZE_BYTES:
             return REPLY_TOO_LARGE
+        passed = max(cursor, last_pos)
         if taken < len(row_keys):
-            return [b"%d" % _position(row_keys[taken]), found]
+            return [b"%d" % space.cursor_between(passed, _position(row_keys[taken])), found]
         # Among many deleted rows, end the call early, provided that the cursor has advanced.
-        if space.store_pauses >= SCAN_PAUSES and space.reached > max(cursor, last_pos):
-            return [b"%d" % space.reached, found]
+        if space.store_pauses >= SCAN_PAUSES and space.reached > passed:
+            return [b"%d" % space.cursor_between(passed, space.reached), found]
         yield
     return [b"0", found]
 

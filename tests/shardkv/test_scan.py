@@ -166,19 +166,30 @@ def test_a_node_scans_the_buckets_in_order_whichever_group_owns_them() -> None:
     assert execute(groups, b"DBSIZE") == 500
     assert execute(groups, b"KEYS", b"*") == names
     cursor, found = b"0", list[bytes]()
+    rng = random.Random(1)
     for _ in range(1000):
-        cursor, keys = execute(groups, b"SCAN", cursor, b"COUNT", b"9")  # type: ignore[misc]
+        words = b"SCAN", cursor, b"COUNT", b"9"
+        cursor, keys = execute(groups, *words, random_u64=rng.getrandbits(64))  # type: ignore[misc]
         found += keys
         if cursor == b"0":
             break
     assert found == names
     assert execute(groups[:1], b"DBSIZE") < 500  # type: ignore[operator]
-    rng = random.Random(1)
     drawn = {execute(groups, b"RANDOMKEY", random_u64=rng.getrandbits(64)) for _ in range(200)}
     assert drawn <= set(names)
     assert len(drawn) > 100
     assert execute([], b"RANDOMKEY") is None
     assert execute([], b"SCAN", b"0") == [b"0", []]
+
+
+def test_any_cursor_that_is_drawn_lies_between_two_keys(group: Group) -> None:
+    names = sorted((b"{tag}%d" % n for n in range(2)), key=position)
+    group.entry(*([b"SET", it, b"v"] for it in names))
+    first, second = map(position, names)
+    gap = second - first
+    for random_u64, cursor in ((0, second), (gap - 1, first + 1), (gap, second)):
+        reply = execute([group], b"SCAN", b"0", b"COUNT", b"1", random_u64=random_u64)
+        assert reply == [b"%d" % cursor, names[:1]]
 
 
 def test_a_random_key_is_found_wherever_the_search_begins() -> None:

@@ -27,6 +27,7 @@ from eraft.cli.local_cluster import cluster_groups, cluster_members
 from eraft.cli.status import status_command
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.quoting import counted
+from eraft.tools.cluster_client import credentials
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 
@@ -168,6 +169,8 @@ def redis_cli(node: cluster_file.NodeEntry, mode: str) -> list[str]:
         words += ["--tls", "--cacert", node.setting("client_tls_ca") or ca]
     if node_settings.flag("tls_client_certs") in node.command:
         words += ["--cert", node.setting("tls_cert"), "--key", node.setting("tls_key")]
+    if credentials.mine.user:
+        words += ["--user", credentials.mine.user, "--askpass"]
     return words
 
 

@@ -166,9 +166,6 @@ def run(args: argparse.Namespace) -> int:
 def read(args: argparse.Namespace) -> dict[str, Any]:
     """Return the settings from the file, the environment and the flags."""
     known = SETTINGS | _OWN
-    values = node_settings.read_file(args.config, known) if args.config else {}
-    # `named` says where each value comes from, for error messages.
-    named = {name: f"{args.config}: {name}" for name in values}
     flags = {name: value for name, value in vars(args).items() if name in known}
     variables = environment.read(_SETTINGS)
     # The login flags before the command stand in for their variables. With another user than
@@ -176,6 +173,9 @@ def read(args: argparse.Namespace) -> dict[str, Any]:
     variables.pop("password_file", None)
     if args.my_password_file and args.my_user in ("", DEFAULT):
         variables["password_file"] = args.my_password_file
+    values = node_settings.read_file(args.config, known, variables | flags) if args.config else {}
+    # `named` says where each value comes from, for error messages.
+    named = {name: f"{args.config}: {name}" for name in values}
     for given, name_of in ((variables, environment.variable), (flags, node_settings.flag)):
         values |= given
         named |= {name: name_of(name) for name in given}

@@ -217,11 +217,7 @@ class Authenticator:
         That is the default user if it needs no password, and otherwise None.
         """
         account = self.accounts.get(_DEFAULT)
-        if (
-            self.stale
-            or account is None
-            or not (account.user.enabled and account.user.any_password)
-        ):
+        if self.stale or account is None or not account.user.is_open:
             return None
         return account if self._insecure or _is_local(addr, laddr) else None
 
@@ -234,7 +230,7 @@ class Authenticator:
             return BEHIND
         if self.only:
             return RESTORING
-        return NO_PASSWORD if account.user.any_password and account.user.enabled else NO_AUTH
+        return NO_PASSWORD if account.user.is_open else NO_AUTH
 
     def authenticate(self, name: bytes, password: bytes, ends: Ends) -> Account | None:
         """Return the user with this name if the password is right.
@@ -304,8 +300,7 @@ class Authenticator:
         or no operator, clients would wait for ever.
         """
         account = self.accounts[_DEFAULT]
-        is_open = account.user.enabled and account.user.any_password
-        return self._awaits_password and is_open and account.permissions.operates
+        return self._awaits_password and account.user.is_open and account.permissions.operates
 
     def tick(self) -> None:
         """Ask for the users if this node is behind."""

@@ -4,7 +4,8 @@ A client scans each master in turn. If a group gets another leader in the middle
 node has to continue scanning it, because the client may be done with the new leader's node, or may
 never ask it. The cursor has no room for the groups, and a client may send each call over another
 connection. So the node remembers the groups by the cursor, and also their buckets, to notice if one
-moves away. `clients/cluster/keyspace_scans.py` executes the scans.
+moves away. Each scan has cursors of its own, as they are drawn from the gap between two keys.
+`clients/cluster/keyspace_scans.py` executes the scans.
 """
 
 from __future__ import annotations
@@ -13,10 +14,6 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from eraft import limits
-
-# Scans that get the same cursor within this time share their groups. An older scan counts as
-# abandoned.
-SHARED_S = 60.0
 
 
 def bucket_bits(ranges: Iterable[tuple[int, int]]) -> int:
@@ -36,46 +33,23 @@ class Coverage(NamedTuple):
         return Coverage(self.gids | other.gids, self.buckets | other.buckets)
 
 
-class _Scans(NamedTuple):
-    """The scans that have got the same cursor. Each continues with the coverage of all of them."""
-
-    coverage: Coverage
-    number: int
-    """How many scans have this cursor."""
-    answered_s: float
-
-
-_NONE = _Scans(Coverage(), 0, 0.0)
-
-
 class OpenScans:
     """The last limits.OPEN_SCANS cursors that clients have got and not used."""
 
     def __init__(self) -> None:
-        self._by_cursor: dict[int, _Scans] = {}
+        self._by_cursor: dict[int, Coverage] = {}
         """Oldest first."""
 
     def coverage(self, cursor: int) -> Coverage | None:
         """Return what the scan with this cursor has covered so far, None if that is unknown."""
-        if not cursor:
-            return Coverage()
-        scans = self._by_cursor.get(cursor)
-        return None if scans is None else scans.coverage
+        return self._by_cursor.get(cursor) if cursor else Coverage()
 
-    def advance(self, cursor: int, next_cursor: int, coverage: Coverage, now_s: float) -> None:
+    def advance(self, cursor: int, next_cursor: int, coverage: Coverage) -> None:
         """Note that a call with `cursor` has had this coverage, and returned `next_cursor`."""
         by_cursor = self._by_cursor
-        used = by_cursor.get(cursor, _NONE)
-        if used.number > 1:
-            by_cursor[cursor] = used._replace(number=used.number - 1)
-        else:
-            by_cursor.pop(cursor, None)
+        by_cursor.pop(cursor, None)
         if next_cursor:
-            others = by_cursor.pop(next_cursor, _NONE)
-            if now_s - others.answered_s > SHARED_S:
-                others = _NONE
-            by_cursor[next_cursor] = _Scans(
-                coverage.union(others.coverage), others.number + 1, now_s
-            )
+            # Two scans can get the same cursor by chance, and neither may miss a group then.
+            by_cursor[next_cursor] = coverage.union(by_cursor.pop(next_cursor, Coverage()))
             if len(by_cursor) > limits.OPEN_SCANS:
                 del by_cursor[next(iter(by_cursor))]

@@ -33,6 +33,7 @@ from eraft.shardkv.errors import (
     is_limit_error,
     parse_int,
     printable,
+    without_code,
 )
 from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.permissions import Denied
@@ -186,7 +187,7 @@ class ScriptCalls(fast_calls.CallsBase):
         if spec.name == b"SELECT" and self.tag:
             database = parse_int(args[1])
             if database in range(databases.DATABASES) and b"{db%b}" % args[1] != self.tag:
-                raise self._refuse(TWO_DATABASES.removeprefix(b"ERR "))
+                raise self._refuse(without_code(TWO_DATABASES))
         if spec.kind is Kind.LOCAL:
             return self.caller.call_server(args)
         if self.tag:
@@ -220,7 +221,7 @@ class ScriptCalls(fast_calls.CallsBase):
                 raise CommandError(_ARITY) from None
             name = _name(args)
             if name.upper() in ALL_COMMANDS:  # the cluster's protocol is too old for it
-                raise self._refuse(refusal.reply.removeprefix(b"ERR ")) from None
+                raise self._refuse(without_code(refusal.reply)) from None
             if _is_of_redis(name):
                 raise self._refuse(_UNKNOWN % name + b", which eraft does not have") from None
             raise CommandError(error(_UNKNOWN % name)) from None

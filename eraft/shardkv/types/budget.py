@@ -28,7 +28,7 @@ EXCEEDED: Final = limit_error(
 _EXCEEDED_UNLOGGED: Final = limit_error(
     b"one command combines, sorts or copies at most %d bytes of elements" % limits.GATHERED_BYTES
 )
-"""The error until the log has a budget. Its text must match older replicas, which store it."""
+"""The error until the log has a budget. Older replicas store its text, which must not change."""
 _RESERVED_PARTS: Final = 16
 """A command always has the budget divided by this number, so that small commands succeed."""
 
@@ -44,7 +44,8 @@ class Budget:
         """The memory that earlier commands of the entry have taken, or other running reads."""
         self.is_waived = False
         """Whether a logged transaction is under way, which must not be refused halfway. It has
-        either met the budget on a write set, or its commands are bounded and change few pages."""
+        either met the budget on a write set, or its commands are bounded and change few pages. The
+        return of a ticket's elements must not be refused either."""
         self._charged: set[bytes] = set()
 
     @classmethod

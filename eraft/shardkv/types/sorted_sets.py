@@ -71,7 +71,8 @@ class SortedSet(Hashed):
         stored = primitives.encode_score(score)
         self._put(self._name(member), stored)
         name = _BY_SCORE + stored + member
-        if len(member) > _SHORT_BYTES and (ties := self._ties(name)) and self._orders(ties):
+        ties = self._ties(name) if len(member) > _SHORT_BYTES else None
+        if ties and self._orders(ties) and ties.can_have_labels:
             ties.add()
         else:
             self._put(name, b"")

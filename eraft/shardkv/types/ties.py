@@ -10,8 +10,8 @@ spread out evenly. That is the list labelling of Dietz and Sleator, which costs 
 of new labels for each name on average.
 
 Before features.ORDERED_TIES, ties kept their hashes, and so were in no meaningful order. They get
-labels with the next name that joins them. Digests cover the labels, so their choice is part of the
-stored format.
+labels with the next name that joins them, unless they are very many. Digests cover the labels, so
+their choice is part of the stored format.
 """
 
 from bisect import bisect_left
@@ -53,6 +53,11 @@ class Ties:
     def have_labels(self) -> bool:
         """Whether there are any items, and these have labels."""
         return bool(self) and len(self._suffix_at(self._start)) == LABEL_BYTES
+
+    @property
+    def can_have_labels(self) -> bool:
+        """Whether the items have labels, or are few enough to get them from one bounded command."""
+        return len(self) <= limits.OLD_TIES_ORDERED or self.have_labels
 
     @property
     def are_ordered(self) -> bool:

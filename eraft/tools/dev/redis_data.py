@@ -27,7 +27,7 @@ from eraft.net.server import Server
 from eraft.node.options import CLIENT_TLS_FILES, PORTS, NodeOptions
 from eraft.storage.directory import is_formatted
 from eraft.storage.log_files import sync_directory
-from eraft.tools.dev import configured_users, data_directory, dev_node
+from eraft.tools.dev import configured_users, dev_node
 from eraft.tools.dev.plan import ANY_PORT
 from eraft.tools.dev.process_setup import say
 from eraft.tools.dev.redis_settings import RedisSettings
@@ -35,7 +35,7 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.settings import environment, node_settings
 
-_ANEW: Final = f"start without {data_directory.SUBDIRECTORY}, which has the current keys"
+_ANEW: Final = "start without the node's own files, which have the current keys"
 
 
 def find(directory: str, settings: RedisSettings) -> Path | None:

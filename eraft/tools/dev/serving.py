@@ -76,7 +76,7 @@ class Start:
 
     def _load_redis_data(self, options: NodeOptions) -> None:
         directory = self.plan.redis_directory
-        if not directory or directory == options.data_dir:
+        if not directory:
             return
         kept = data_directory.choose(directory, may_fill=False, other_files=())
         if is_formatted(options.data_dir):

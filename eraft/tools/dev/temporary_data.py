@@ -14,6 +14,7 @@ from eraft.errors import ConfigError
 from eraft.storage.directory import open_directory
 from eraft.storage.log_files import sync_directory
 from eraft.tools.dev.data_directory import SUBDIRECTORY
+from eraft.tools.failures import restated
 
 _AT_FDCWD = -100
 _RENAME_EXCHANGE = 2
@@ -37,7 +38,10 @@ def _below(stack: ExitStack, parent: TemporaryDirectory[str]) -> str:
 
 def copy(kept: str, path: str) -> None:
     """Copy the data of an earlier start. Its lock ensures that no node writes to it meanwhile."""
-    with open_directory(kept):
+    advice = "this start saves nothing, so it needs a copy of the saved data, or another --dir"
+    with restated(ConfigError, ConfigError, advice):
+        directory = open_directory(kept, keeps_modes=True)
+    with directory:
         try:
             shutil.copytree(kept, path)
         except OSError as error:

@@ -22,12 +22,14 @@ from eraft.tools.importer import redis_files
 from eraft.tools.importer.rdb import loading, records
 from eraft.tools.importer.redis_files import Kind
 from eraft.tools.importer.replay.command_stream import CommandStream
-from eraft.tools.importer.replay.replayer import Replayer
+from eraft.tools.importer.replay.replayer import Replayer, number_in
 from eraft.tools.importer.soundness.flaws import Waiver, warn
 from eraft.tools.importer.soundness.shards import Shard
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 _REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
+_KEYLESS: Final = (b"MULTI", b"EXEC", b"FLUSHALL", b"FLUSHDB", b"FUNCTION")
+"""The writes of an append-only file that give no keys to the selected database."""
 
 
 class Part(NamedTuple):
@@ -98,6 +100,23 @@ def _check(part: Part, bar: ProgressBar, waivers: Collection[Waiver] | None) -> 
             )
         warn(f"{what}: leaving out the last {rest}")
     return _Checked(snapshot, range(start, stream.offset))
+
+
+def filled(parts: Sequence[Part], checked: Sequence[_Checked], replayer: Replayer) -> set[int]:
+    """Return the databases in which checked parts have keys or writes. This has no effect."""
+    bar = ProgressBar("measure", sum(it.commands.stop for it in checked))
+    reader = replayer.without_effect()
+    written = set()
+    for (file, name), (snapshot, commands) in zip(parts, checked, strict=True):
+        if snapshot is not None:
+            loading.load_records(file, name, snapshot, reader, bar)
+        database = 0
+        for args, _ in _stream(file, commands.start, bar).read(commands.stop):
+            if args[0].upper() == b"SELECT":
+                database = number_in(args, 1)
+            elif args[0].upper() not in _KEYLESS:
+                written.add(database)
+    return reader.filled | written
 
 
 def load(

@@ -245,13 +245,11 @@ def _replay(
         checked = append_only.check(parts, waivers)
     target.size_limits.warn(None, brings_all=True)  # only the replay shows what its writes leave
     try:
+        if target.existing is Existing.REPLACE:
+            replayer.make_room(partial(append_only.filled, parts, checked, replayer))
         # Each database gets a checkpoint, by which each write takes effect exactly once. The
         # databases are empty and refuse clients, so `discard` may empty them after a failure.
-        replayer.checkpoints.begin(
-            replayer.tags.values(),
-            secrets.token_hex(8),
-            replaces=target.existing is Existing.REPLACE,
-        )
+        replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
         bar = append_only.load(parts, checked, replayer, shard)
         replayer.checkpoints.flush()
     except (EraftError, OSError, KeyboardInterrupt) as error:

@@ -24,9 +24,9 @@ from eraft.tools.backup.command_sender import CommandSender, KeyRefused
 from eraft.tools.cluster_client import admin
 from eraft.tools.importer.destination import with_key
 from eraft.tools.importer.digests import Digest
+from eraft.tools.importer.occupancy import MARKER, STAGING
 from eraft.tools.importer.redis_collections import SOURCES
 
-_STAGING: Final = b"__eraft_staging__"
 _MISSING: Final = b"none"
 """The answer to TYPE for a key that does not exist."""
 
@@ -39,16 +39,17 @@ class NewKeys:
         self.load_library = sender.load_library
         self.on_conflict: Callable[[bytes], None] = lambda _key: None
         self.before_keys: Callable[[Iterable[bytes]], None] = lambda _keys: None
-        """Called with keys before the cluster gets them under their own names."""
+        """Called with keys before the cluster gets any part of them."""
         self.source = ""
-        """The fingerprint of the source. Staging names depend on it, so that a repeated import
-        overwrites the parts that a killed one has left, and no other import does."""
+        """The fingerprint of the source, or else a random text. Staging names depend on it, so that
+        a repeated import overwrites the parts that a killed one has left, and no other one does."""
         self.staged: dict[bytes, bytes] = {}
         """By key: the staging name under which the cluster may have it now."""
         self._sender = sender
 
     def send(self, commands: Sequence[Command]) -> None:
         """Add whole keys."""
+        self.before_keys(it.key for it in commands)
         self._add_strings([it for it in commands if _is_set(it)])
         others = [it for it in commands if not _is_set(it)]
         with self._named():
@@ -57,6 +58,7 @@ class NewKeys:
 
     def send_piece(self, piece: Command) -> int:
         """Add a part of a collection; return how many elements have arrived."""
+        self.before_keys([piece.key])
         with self._named():
             count = self._sender.send_piece(self._stage(piece))
         if piece.ends_key:
@@ -72,11 +74,12 @@ class NewKeys:
         self.staged = {key: it for key, it in self.staged.items() if key not in keys}
 
     def _add_strings(self, commands: list[Command]) -> None:
-        self.before_keys(it.key for it in commands)
         replies = self._sender.replies_to([*map(_with_nx, self._sender.shifted(commands))])
         existing = {it.key: it for it in commands if replies[it.key] is None}
         for key, value in self._ask_all((it, ("GET", it)) for it in existing).items():
-            if value != next(row_commands.split(existing[key].data))[2]:
+            is_equal = value == next(row_commands.split(existing[key].data))[2]
+            # The source may have the marker of an import of its own.
+            if not (is_equal or key.endswith(MARKER)):
                 self.on_conflict(key)
 
     def _stage(self, command: Command) -> Command:
@@ -84,7 +87,7 @@ class NewKeys:
         key = command.key
         tag, brace, _ = markers.by_bucket()[hashing.bucket_of(key)].partition(b"}")
         digest = hashlib.sha256(self.source.encode() + key).hexdigest()[:32]
-        self.staged[key] = tag + brace + _STAGING + digest.encode()
+        self.staged[key] = tag + brace + STAGING + digest.encode()
         return with_key(command, self.staged[key])
 
     @contextmanager
@@ -98,7 +101,6 @@ class NewKeys:
 
     def _publish(self, keys: set[bytes]) -> None:
         """Give complete staged keys their own names, unless the cluster has these."""
-        self.before_keys(keys)
         renamed = self._ask_all((it, ("RENAMENX", self.staged[it], it)) for it in keys)
         left = {it: self.staged[it] for it in keys if renamed[it] != 1}
         # A staged key is missing if it has expired, or if an unanswered attempt has renamed it.

@@ -23,6 +23,8 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.soundness.flaws import warn
 
 MARKER: Final = b"__eraft_importing__"
+STAGING: Final = b"__eraft_staging__"
+"""A part of the name under which a collection is built: see `new_keys.py`."""
 _MARKER_S: Final = 86400
 """A marker expires, because the cluster may be in use long after an abandoned import."""
 _DELETED_AT_ONCE: Final = 4096
@@ -65,12 +67,19 @@ class Occupancy:
         source, so it is called only if the cluster has keys. The fingerprint is "" if the source
         cannot be recognized again.
         """
+        self._fingerprint = fingerprint and f"{fingerprint} {[*self._tags]}"
+        markers = self._markers()
+        is_foreign = any(it != self._fingerprint for it in markers.values())
+        if is_foreign and self._existing is not Existing.REPLACE:
+            warn(
+                "the cluster has keys of another import that has not finished. If that one was"
+                f" killed, delete the incomplete keys whose names contain {STAGING.decode()}"
+            )
         if self._existing is Existing.MERGE:
             return
-        self._fingerprint = fingerprint and f"{fingerprint} {[*self._tags]}"
         self._unmarked = {*self._tags.values()} if fingerprint else set()
         occupied = {at: tag for at, tag in self._tags.items() if self._has_keys(tag)}
-        resumed = [at for at, tag in occupied.items() if self._is_marked(tag)]
+        resumed = [at for at in occupied if markers.get(at) == self._fingerprint]
         others = occupied.keys() - resumed
         tags = [occupied[at] for at in sorted(others and others.intersection(filled()))]
         if tags and self._existing is None:
@@ -104,9 +113,11 @@ class Occupancy:
             return f"database {numbers} of the cluster has"
         return f"the databases {numbers} of the cluster have"
 
-    def _is_marked(self, tag: bytes) -> bool:
-        (value,) = self._sender.for_each("GET", [tag + MARKER]).values()
-        return bool(value == self._fingerprint.encode())
+    def _markers(self) -> dict[int, str]:
+        """Return the fingerprint in each database that has a marker."""
+        values = self._sender.for_each("GET", [it + MARKER for it in self._tags.values()])
+        found = {at: values[tag + MARKER] for at, tag in self._tags.items()}
+        return {at: it.decode(errors="replace") for at, it in found.items() if it}
 
     def _has_keys(self, tag: bytes) -> bool:
         return any(it.key != tag + MARKER for it in self._deletions(tag))

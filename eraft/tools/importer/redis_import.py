@@ -64,7 +64,7 @@ def copy(
     """Copy the keys and functions. The cluster's wall clock is `ahead_ms` ahead of this one."""
     masters, found = servers.inspect(server)
     flaws.enforce(found, waivers, CommandFailed)
-    make_room(_fingerprint(server, masters), partial(_filled, server, masters, destination.tags))
+    make_room(_fingerprint(server, masters), partial(filled, server, masters, destination.tags))
     read = partial(_read, server, masters, ahead_ms)
     bar = ProgressBar("import")
     if Waiver.INEXACT in waivers:
@@ -134,7 +134,7 @@ def _fingerprint(server: Server, masters: list[Master]) -> str:
     return " ".join(fields)
 
 
-def _filled(server: Server, masters: list[Master], imported: Collection[int]) -> set[int]:
+def filled(server: Server, masters: list[Master], imported: Collection[int]) -> set[int]:
     """Return those of some databases in which the source has keys."""
     found = set()
     for master in masters:

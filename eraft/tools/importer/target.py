@@ -66,7 +66,7 @@ class Target:
 
     def make_room(self, fingerprint: str, filled: Callable[[], Collection[int]]) -> None:
         """Called after the checks of the source, before any effect: see `Occupancy.make_room`."""
-        self.new_keys.source = fingerprint
+        self.new_keys.source = fingerprint or secrets.token_hex(16)
         self.occupancy.make_room(fingerprint, filled)
 
     def check_fit(self, load: Callable[[Destination], object]) -> None:

@@ -7,7 +7,7 @@ then allowed besides the range.
 
 import difflib
 import os
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any, Final
 
 from eraft import schema
@@ -48,7 +48,7 @@ def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
             a value has the wrong type or is out of range. The message names the
             file or the flag.
     """
-    values = read_file(path) if path else {}
+    values = read_file(path, overridden=flags) if path else {}
     named = {name: f"{path}: {name}" for name in values}
     values.update(flags)
     named.update({name: flag(name) for name in flags})
@@ -60,8 +60,13 @@ def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
     return options
 
 
-def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str, Any]:
-    """Return the settings in a TOML file; ConfigError for unknown names and wrong types."""
+def read_file(
+    path: str, settings: Mapping[str, Setting] = SETTINGS, overridden: Container[str] = ()
+) -> dict[str, Any]:
+    """Return the settings in a TOML file; ConfigError for unknown names and wrong types.
+
+    The paths of the `overridden` settings are left as they are written, as nothing uses them.
+    """
     kinds = {name: it.kind for name, it in settings.items()}
     values = toml_file.read(path)
     for name, value in values.items():
@@ -74,7 +79,7 @@ def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str
                 hint = f": settings have no sections, so remove the line [{name}]"
             raise ConfigError(f"{path}: unknown key {name!r}{hint}; known keys: {', '.join(kinds)}")
         values[name] = _typed(path, name, value, kinds[name])
-        if value and settings[name].is_path:
+        if value and settings[name].is_path and name not in overridden:
             values[name] = _path_in(path, name, value)
     return values
 

@@ -12,6 +12,7 @@ from eraft.tools.backup.command_reader import BEGIN_MARK, END_MARK
 from eraft.tools.cluster_client import admin
 from eraft.tools.importer import destination
 from eraft.tools.importer.new_keys import NewKeys
+from eraft.tools.importer.occupancy import MARKER
 from tests.cli.local import ERAFT
 from tests.cluster.importing.moving import Moving
 from tests.cluster.migration import call, contents
@@ -148,6 +149,18 @@ def test_the_part_that_a_killed_import_has_left_goes_with_the_next_run(moving, g
     assert (moving.run(given)[0], keys(moving)) == (0, "a b jobs set")
 
 
+def test_an_import_that_is_killed_within_its_first_key_goes_on(moving, monkeypatch) -> None:
+    writes = [("RPUSH", "jobs", it) for it in JOBS]
+    file = export(moving.directory / "e", ("DEL", "jobs"), *writes)
+    with monkeypatch.context() as patch:
+        patch.setattr("eraft.tools.importer.target._discard_staged", lambda *_: "")
+        before_pieces(patch, interrupt)
+        assert moving.run(file)[0] != 0
+    status, said = moving.run(export(moving.directory / "other", ("SET", "k", "v")))
+    assert (status, "__eraft_staging__" in said) == (1, True), said
+    assert (moving.run(file)[0], keys(moving)) == (0, "jobs")
+
+
 @pytest.mark.parametrize("kind", ["server"])
 def test_an_import_is_not_continued_after_a_write_to_its_source(moving, given, redis, monkeypatch):
     before_pieces(monkeypatch, interrupt)
@@ -189,6 +202,27 @@ def test_an_append_only_file_empties_databases_only_if_it_is_told_to(moving) -> 
     call(moving.front, "RPUSH", "live", "job")
     results = [(moving.run(file, *it)[0], keys(moving)) for it in ([], ["--merge"], ["--replace"])]
     assert results == [(1, "live"), (2, "live"), (0, "a")]
+
+
+@pytest.mark.parametrize("kind", ["append-only file", "followed server"])
+def test_a_replay_replaces_no_database_in_which_the_source_has_no_keys(moving, redis, kind) -> None:
+    file = moving.directory / "appendonly.aof"
+    file.write_bytes(admin.encode("SELECT", 0) + admin.encode("SET", "a", "1"))
+    words = (
+        (file,) if kind == "append-only file" else (f"redis://{redis}", "--follow", "--cut-over")
+    )
+    call(moving.front, "RPUSH", "live", "job")
+    call(moving.front, "RPUSH", "other", "job", database=5)
+    status, said = moving.run(*words, "--replace")
+    assert (status, "database 5 of the cluster has keys" in said) == (1, True), said
+    assert (keys(moving), keys(moving, 5)) == ("live", "other")
+    assert moving.run(*words, "--replace", "--database", 0)[0] == 0
+    assert (keys(moving)[0], keys(moving, 5)) == ("a", "other")
+
+
+def test_the_marker_of_an_unfinished_import_in_the_source_is_no_conflict(moving) -> None:
+    file = export(moving.directory / "e", ("SET", "a", "1"), ("SET", MARKER, "another"))
+    assert (moving.run(file)[0], keys(moving)) == (0, "a")
 
 
 @pytest.mark.parametrize("is_replayed", [False, True])

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.node.routing.open_scans import SHARED_S, Coverage, OpenScans
+from eraft.node.routing.open_scans import Coverage, OpenScans
 from tests.node.clients.steering import begin_transfer, keys_of, transfer
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
@@ -190,6 +190,17 @@ def test_a_scan_fails_if_a_bucket_that_it_has_still_to_read_moves_to_another_nod
 
 
 @pytest.mark.slow
+def test_a_new_scan_shares_nothing_with_one_that_has_failed() -> None:
+    world = filled(1, 2)
+    old = int(world.connect(1).ask("SCAN 0 COUNT 1").split()[2])
+    move(world, 2, "8191")
+    client = world.connect(1)
+    new = int(client.ask("SCAN 0 COUNT 1").split()[2])
+    assert client.ask(f"SCAN {old}") == LOST
+    assert client.ask(f"SCAN {new}").startswith(b"*2\r\n$1\r\n0\r\n*5\r\n")
+
+
+@pytest.mark.slow
 def test_a_scan_goes_on_if_a_bucket_moves_between_the_groups_of_its_node() -> None:
     world = filled(1, 1)
     client = world.connect(1)
@@ -218,11 +229,10 @@ def covering(*gids: int) -> Coverage:
 
 def test_scans_with_the_same_cursor_keep_the_coverage_of_all() -> None:
     scans = OpenScans()
-    scans.advance(0, 7, covering(1, 2), 0.0)
-    scans.advance(0, 7, covering(1), 1.0)
-    for _ in range(2):
-        assert scans.coverage(7) == covering(1, 2)
-        scans.advance(7, 0, covering(1, 2), 2.0)
+    scans.advance(0, 7, covering(1, 2))
+    scans.advance(0, 7, covering(1))
+    assert scans.coverage(7) == covering(1, 2)
+    scans.advance(7, 0, covering(1, 2))
     assert scans.coverage(7) is None
 
 
@@ -230,6 +240,5 @@ def test_abandoned_scans_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "OPEN_SCANS", 2)
     scans = OpenScans()
     for cursor in (5, 6, 7):
-        scans.advance(0, cursor, covering(2), 0.0)
-    scans.advance(0, 7, covering(1), SHARED_S + 1)
-    assert [scans.coverage(cursor) for cursor in (5, 6, 7)] == [None, covering(2), covering(1)]
+        scans.advance(0, cursor, covering(cursor))
+    assert [scans.coverage(cursor) for cursor in (5, 6, 7)] == [None, covering(6), covering(7)]

@@ -154,6 +154,17 @@ def test_a_new_member_orders_the_ties_of_an_earlier_release(older: Group) -> Non
     assert members(older) == [*map(member, range(11))]
 
 
+def test_too_many_ties_of_an_earlier_release_take_a_member_but_stay_unordered(
+    older: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "OLD_TIES_ORDERED", 9)
+    add(older, 10)
+    assert sorted(members(older)) == [*map(member, range(11))]
+    assert older.execute("ZRANGEBYLEX", "z", "-", "+").startswith(UNORDERED)
+    assert older.execute("ZUNIONSTORE", "z", 1, "z") == 11
+    assert members(older) == [*map(member, range(11))]
+
+
 def test_a_group_that_has_not_logged_the_protocol_keeps_labels_in_order(group: Group) -> None:
     add(group, 5, 1, 3)
     group.rows.protocol = features.ORDERED_TIES - 1

@@ -66,6 +66,16 @@ def test_a_start_that_declares_only_other_users_keeps_the_password_of_default(tm
         assert Redis.from_url(node.url).ping()
 
 
+@pytest.mark.ci
+def test_a_dump_that_comes_after_the_first_start_is_named(tmp_path: Path) -> None:
+    with serving(tmp_path, *DEV, "--dir", "data"):
+        pass
+    (tmp_path / "data" / "dump.rdb").touch()
+    with serving(tmp_path, *DEV, "--dir", "data") as node:
+        pass
+    assert "dump.rdb is new, but is not loaded" in node.errors
+
+
 @pytest.mark.slow
 def test_a_password_file_protects_default_but_replaces_no_password(tmp_path: Path) -> None:
     file = tmp_path / "password"

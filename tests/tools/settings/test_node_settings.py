@@ -64,6 +64,7 @@ def test_a_data_directory_with_two_meanings_is_refused(toml, tmp_path, monkeypat
     with pytest.raises(ConfigError) as raised:
         node_settings.load(path, {})
     assert f"{tmp_path}/data or {tmp_path}/elsewhere/data: write the absolute" in str(raised.value)
+    assert node_settings.load(path, {"data_dir": "/given"}).data_dir == "/given"
 
 
 @pytest.mark.parametrize("text", ['["m1=h", "m2=i"]', '{m1 = "h", m2 = "i"}', '"m1=h,m2=i"'])

@@ -208,8 +208,7 @@ class _KeyspaceRead:
         if gone >> scan.bucket_at(cursor):
             return SCAN_LOST if cursor else masters.CHANGED
         if self._args[0] == b"SCAN" and type(reply) is list:
-            service = self._client.service
-            service.scans.advance(cursor, int(reply[0]), served, service.turn.now_s)
+            self._client.service.scans.advance(cursor, int(reply[0]), served)
         return reply
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:

@@ -34,7 +34,7 @@ from eraft.shardkv.errors import NOT_AN_INTEGER
 from eraft.shardkv.types.value_types import WRONG_TYPE
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed, restated
-from eraft.tools.importer import source
+from eraft.tools.importer import redis_import, source
 from eraft.tools.importer.follow import fetching, lineage
 from eraft.tools.importer.follow.cut_over import CutOver
 from eraft.tools.importer.follow.replica_link import ReplicaLink
@@ -294,8 +294,11 @@ class LiveImport:
         self.replayer = self._make_replayer()
         self._progress = Progress(secrets.token_hex(8), self._progress.only)
         self._save(self._progress.offset)
-        tags = self.replayer.tags.values()
-        self.replayer.checkpoints.begin(tags, self._progress.run, replaces=self._replaces)
+        tags = self.replayer.tags
+        if self._replaces and not self._has_begun:
+            masters = [source.Master("", (self._server.where,))]
+            self.replayer.make_room(partial(redis_import.filled, self._server, masters, tags))
+        self.replayer.checkpoints.begin(tags.values(), self._progress.run)
         self._has_begun = True
 
     def _save(self, offset: int) -> None:

@@ -91,13 +91,15 @@ class Checkpoints:
         self._owns_keys = True
         """Whether `discard` may delete keys. While a run begins, they can only be a client's."""
 
-    def begin(self, tags: Iterable[bytes], run: str, *, replaces: bool = False) -> None:
-        """Begin a run in the databases with these tags, which must be empty unless `replaces`."""
+    def clear(self, database: int, *, with_keys: bool) -> None:
+        """Remove the checkpoint of any earlier run from a database, and maybe all its keys."""
+        commands = [admin.encode("FLUSHDB")] if with_keys else []
+        self._request(database, self._read(database).checkpoint, b"", commands)
+
+    def begin(self, tags: Iterable[bytes], run: str) -> None:
+        """Begin a run in the databases with these tags; CommandFailed unless they are empty."""
         databases = [TAGS.index(it) for it in tags]
         for database in databases:
-            if replaces:
-                checkpoint = self._read(database).checkpoint
-                self._request(database, checkpoint, b"", [admin.encode("FLUSHDB")])
             self._refuse_checkpoint(database)
             self._refuse_keys(database)
         self._owns_keys = False
@@ -128,7 +130,7 @@ class Checkpoints:
             raise CommandFailed(
                 f"database {database} of the cluster has {counted(keys, 'key')}, but this import"
                 " needs empty databases. Choose another with --database N --into M, or add"
-                " --replace, which first empties each database that is imported"
+                " --replace, which first empties each database in which the source has keys"
             )
 
     def resume(self, tags: Iterable[bytes], run: str) -> bool:

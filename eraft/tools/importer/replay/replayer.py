@@ -13,7 +13,7 @@ live import ends with the *cut-over*, which *fetches* the spoiled keys from the 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Final, NamedTuple
 
 import eraft.node.node  # noqa: F401  declares all commands
@@ -104,7 +104,7 @@ class Replayer(Destination):
         self._is_partial = False
         """Whether more parts of the current write follow."""
         self._others: dict[bytes, Callable[[list[bytes]], None]] = {
-            b"SELECT": lambda args: self.select(_number(args, 1)),
+            b"SELECT": lambda args: self.select(number_in(args, 1)),
             b"FUNCTION": self._function,
             b"FLUSHALL": lambda _: self._empty(self.tags),
             b"FLUSHDB": lambda _: self._empty([self.database]),
@@ -115,6 +115,22 @@ class Replayer(Destination):
             **dict.fromkeys(DELETIONS, self._delete),
             **dict.fromkeys(_POPS, self._pop),
         }
+
+    def make_room(self, filled: Callable[[], Collection[int]]) -> None:
+        """Empty the databases for --replace. `filled` returns those of the source that have keys.
+
+        A replay needs all its databases empty, but the flag covers only those that get keys.
+        """
+        numbers = {at: TAGS.index(tag) for at, tag in self.tags.items()}
+        occupied = {at for at, it in numbers.items() if self.checkpoints.count(it)}
+        if spared := occupied and occupied.difference(filled()):
+            raise CommandFailed(
+                f"database {numbers[min(spared)]} of the cluster has keys, but the source has none"
+                " for it, so --replace keeps them. This import needs empty databases: import each"
+                " of the others with --database N, or empty that one with FLUSHDB"
+            )
+        for at, database in numbers.items():
+            self.checkpoints.clear(database, with_keys=at in occupied)
 
     def leave(self, key: bytes, reason: Reason) -> None:
         """Spoil a key of the selected database that cannot be loaded."""
@@ -244,16 +260,16 @@ class Replayer(Destination):
             self.claimed = {it for it in self.claimed if it[0] != database}
 
     def _swap(self, args: list[bytes]) -> None:
-        if self.tags.keys() & {_number(args, 1), _number(args, 2)}:
+        if self.tags.keys() & {number_in(args, 1), number_in(args, 2)}:
             raise CommandFailed(f"the source has run SWAPDB, which eraft lacks: {BY_SNAPSHOT}")
 
     def _move(self, args: list[bytes]) -> None:
-        self._spoil(_number(args, 2), args[1:2], _OTHER_DATABASE)
+        self._spoil(number_in(args, 2), args[1:2], _OTHER_DATABASE)
         self._write([b"DEL", args[1]])
 
     def _copy(self, args: list[bytes]) -> None:
         at = _find(args, b"DB", 3)
-        if at and (database := _number(args, at + 1)) != self.database:
+        if at and (database := number_in(args, at + 1)) != self.database:
             self._spoil(database, args[2:3], _OTHER_DATABASE)
         else:
             self._write(args[:at] + args[at + 2 :] if at else args)
@@ -378,7 +394,8 @@ def _deletions(stored: list[bytes]) -> list[bytes]:
     return [encode([b"DEL", *stored[at : at + _DELETED_KEYS]]) for at in starts]
 
 
-def _number(args: list[bytes], index: int) -> int:
+def number_in(args: list[bytes], index: int) -> int:
+    """Return the number at an index of a command that the source has sent."""
     number = parse_int(args[index]) if index < len(args) else None
     if number is None:
         raise CommandFailed(f"the source sent {escaped(args[0])} without a valid number")
@@ -413,7 +430,7 @@ def _at_its_time(spec: CommandSpec, args: list[bytes]) -> list[list[bytes]]:
     depends on the time, the clock is set before it, and set back after it.
     """
     if spec.name == b"XCLAIM" and (at := _find(args, b"TIME", 6)):
-        clock_ms = max(_number(args, at + 1), replay.EARLIEST_MS)
+        clock_ms = max(number_in(args, at + 1), replay.EARLIEST_MS)
     elif _is_relative(spec.name, args):  # it counts from now, as when Redis loads such a file
         clock_ms = times.now_ms()
     else:
