@@ -116,6 +116,7 @@ def test_a_restore_replaces_only_the_libraries_that_clash_and_names_them(
     with empty.wire() as wire:
         for own in (LIBRARY.replace("reading", "rival"), LIBRARY.replace("read", "other")):
             assert wire.ask("FUNCTION", "LOAD", own).startswith(b"$")
+            wire.line()
         restored = eraft("backup", "restore", tmp_path / "b", "--dir", empty.directory)
         assert restored.returncode == 0
         assert restored.stderr == 'eraft: the backup replaces the function library "rival"\n'

@@ -158,7 +158,7 @@ def test_a_key_over_the_limit_is_refused(node: Node) -> None:
         assert wire.ask("STRLEN", key) == b":1\r\n"
         for words in (("SET", key + b"k", "x"), ("GET", key + b"k"), ("DEL", "a", key + b"k")):
             answer = wire.ask(*words)
-            assert answer.startswith(b"-ERR ")
+            assert answer.startswith(b"-REFUSED ")
             assert b"key" in answer
             assert len(answer) < 200
         assert wire.ask("DEL", key) == b":1\r\n"

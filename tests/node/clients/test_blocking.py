@@ -249,7 +249,7 @@ def test_the_input_behind_a_blocked_command_has_a_limit(world: World) -> None:
     (waiter,) = blocked(world, "BLPOP k 0")
     waiter.client.memory.input_limit_bytes = 100
     assert waiter.ask(b"PING\r\n" * 16) == b""
-    assert waiter.ask("PING").startswith(b"-ERR more than 100 bytes")
+    assert waiter.ask("PING").startswith(b"-REFUSED more than 100 bytes")
     assert_nothing_left(world, waiter.node_id)
 
 
