@@ -49,7 +49,7 @@ CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
 UNDER_WAY: Final = limit_error(
     b"an import into this database is not finished, and could destroy this write. Finish it with"
     b" `eraft import --cut-over`. If it was abandoned, keep the keys that have arrived with"
-    b" `DEL __eraft_replay__`"
+    b" `DEL __eraft_replay__` in each database"
 )
 
 _OF: Final = b" of "

@@ -214,5 +214,6 @@ def _check_backup(nodes: Nodes, backup: Backup, selection: Selection) -> None:
     if backup.mode != (mode := mode_of(nodes)):
         raise CommandFailed(
             f"the backup is from {backup.mode} mode, not {mode} mode: restore it into a cluster"
-            f" with --mode {backup.mode}, then convert it with `eraft export` and `eraft import`"
+            f" with --mode {backup.mode}. To change the mode, copy the keys from there with"
+            " `eraft export` and `eraft import`"
         )

@@ -16,13 +16,15 @@ _AS_OPEN: Final = "as it needs no password in the backup"
 
 
 def preserved(backup: Accounts, own: Accounts) -> tuple[Accounts, list[str]]:
-    """Return what a cluster with `own` takes of a backup, and a sentence for each difference."""
+    """Return what a cluster with `own` takes of a backup, and a sentence for each surprise."""
     is_protected = own.users[DEFAULT] != FIRST_USER
     users = {}
     notes = []
     for name, user in backup.users.items():
         users[name], what = _user(user, own.users.get(name), is_protected=is_protected)
-        if users[name] != user:
+        if not what and (known := own.users.get(name)) and {*known.passwords} - {*user.passwords}:
+            what = "gets the passwords of the backup in place of its own"
+        if what:
             label = shown(name.encode("latin-1"))
             notes.append(f"the user {label} {what}")
     taken = replace(backup, users=users)
@@ -38,7 +40,8 @@ def _user(restored: User, own: User | None, *, is_protected: bool) -> tuple[User
         if restored.is_open and is_protected:
             return replace(restored, enabled=False), f"is switched off, {_AS_OPEN}"
     elif restored.is_open and own != FIRST_USER:
-        return own, f"keeps the login and the rights that it has in this cluster, {_AS_OPEN}"
+        kept = f"keeps the login and the rights that it has in this cluster, {_AS_OPEN}"
+        return own, "" if own == restored else kept
     elif restored.any_password and not own.any_password:
         # The backup switches the user off. Without its passwords, a later `on` would open it.
         closed = replace(restored, any_password=False, passwords=own.passwords)

@@ -14,6 +14,7 @@ from itertools import islice
 from typing import Final
 
 from eraft.databases import STANDALONE, TAGS
+from eraft.shardkv import replay
 from eraft.shardkv.types import row_commands
 from eraft.tools.backup import group_copies
 from eraft.tools.backup.command_reader import Command
@@ -68,7 +69,14 @@ class Occupancy:
         cannot be recognized again.
         """
         self._fingerprint = fingerprint and f"{fingerprint} {[*self._tags]}"
-        markers = self._markers()
+        replayed = self._values(replay.CHECKPOINT) if self._is_standalone else {}
+        if replayed and self._existing is not Existing.REPLACE:
+            raise CommandFailed(
+                f"{self._subject([self._tags[it] for it in replayed])} the key"
+                f" {replay.CHECKPOINT.decode()} of a running or abandoned import, so nothing was"
+                f" imported. Stop that import, and delete that key or add {Existing.REPLACE}"
+            )
+        markers = self._values(MARKER)
         is_foreign = any(it != self._fingerprint for it in markers.values())
         if is_foreign and self._existing is not Existing.REPLACE:
             warn(
@@ -91,6 +99,8 @@ class Occupancy:
             warn("continuing an interrupted import of this source: the keys that are there stay")
         for tag in tags:
             self._empty(tag)
+        # A database with the checkpoint of a replay would go on refusing its clients.
+        self._sender.for_each("DEL", [self._tags[it] + replay.CHECKPOINT for it in replayed])
 
     def mark(self, keys: Iterable[bytes]) -> None:
         """Set the markers that are missing in the databases of these stored keys."""
@@ -113,10 +123,10 @@ class Occupancy:
             return f"database {numbers} of the cluster has"
         return f"the databases {numbers} of the cluster have"
 
-    def _markers(self) -> dict[int, str]:
-        """Return the fingerprint in each database that has a marker."""
-        values = self._sender.for_each("GET", [it + MARKER for it in self._tags.values()])
-        found = {at: values[tag + MARKER] for at, tag in self._tags.items()}
+    def _values(self, key: bytes) -> dict[int, str]:
+        """Return the value of a key in each database that has it."""
+        values = self._sender.for_each("GET", [it + key for it in self._tags.values()])
+        found = {at: values[tag + key] for at, tag in self._tags.items()}
         return {at: it.decode(errors="replace") for at, it in found.items() if it}
 
     def _has_keys(self, tag: bytes) -> bool:

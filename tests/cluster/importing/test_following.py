@@ -129,6 +129,26 @@ def test_a_producer_that_is_switched_too_early_is_refused_until_the_cut_over(mov
     assert call(moving.front, "RPUSH", "jobs", "in time") == 1
 
 
+def test_a_database_that_has_taken_the_writes_of_clients_is_not_cut_over(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        call(moving.front, "DEL", "__eraft_replay__")
+        call(moving.front, "SET", "a", "of a client")
+        assert moving.cut_over(redis)[0] == 1
+        assert following.process.wait(WAIT_S) == 1
+        assert "has lost its key __eraft_replay__" in following.log.read_text()
+
+
+def test_an_import_after_an_abandoned_follower_leaves_no_database_closed(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    for flags in ((), ("--merge",)):
+        status, said = moving.run(f"redis://{redis}", *flags)
+        assert (status, "abandoned import" in said) == (1, True), said
+    assert moving.run(f"redis://{redis}", "--replace")[0] == 0
+    assert [call(moving.front, "INCR", "new", database=it) for it in (0, 9)] == [1, 1]
+
+
 def interrupt(*_args: object) -> None:
     raise KeyboardInterrupt
 

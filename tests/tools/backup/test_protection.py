@@ -33,7 +33,7 @@ def test_no_user_loses_its_protection(name):
         assert old.any_password or not new.any_password
         assert backup.users[name].enabled or not new.enabled
         assert old.enabled or not new.enabled
-        assert len(notes) == (taken != backup)
+        assert len(notes) == (taken != backup or bool({*old.passwords} - {*new.passwords}))
         assert all(f'the user "{name}" ' in it for it in notes)
 
 
@@ -44,7 +44,8 @@ def test_a_new_cluster_takes_a_backup_as_it_is():
 
 def test_a_password_of_the_backup_replaces_that_of_the_cluster():
     backup = accounts(default=f"on {THEIRS} {ALL}")
-    assert protection.preserved(backup, accounts(default=f"on {OURS} +get")) == (backup, [])
+    note = 'the user "default" gets the passwords of the backup in place of its own'
+    assert protection.preserved(backup, accounts(default=f"on {OURS} +get")) == (backup, [note])
 
 
 def test_an_open_user_keeps_its_restrictions():
@@ -64,5 +65,5 @@ def test_a_protected_cluster_gets_no_new_way_in():
     taken, notes = protection.preserved(backup, own)
     assert taken.users["app"] == replace(backup.users["app"], enabled=False)
     assert taken.sentinel_login
-    assert len(notes) == 2
+    assert len(notes) == 3
     assert protection.preserved(backup, taken)[0] == taken  # as after an interruption

@@ -29,6 +29,10 @@ from eraft.tools.importer.source import Info, Server
 
 QUIET_S = 1.0
 """The application counts as stopped after this time without a client's write."""
+START_AGAIN: Final = (
+    "empty the imported databases, with FLUSHDB in each or with FLUSHALL if the cluster has no"
+    " other keys, and run --follow again"
+)
 _DIFFERENT_S: Final = 3.0
 """How long the numbers of keys may differ. A source removes an expired key a little later."""
 _CLIENTS_AGAIN_S: Final = 0.5
@@ -120,6 +124,8 @@ class CutOver:
     def _compare(self, sizes: dict[int, int]) -> str:
         """Return how the numbers of keys differ, "" if they agree; CommandFailed if that lasts."""
         replayer = self._replayer
+        # A database that has lost its checkpoint has taken the writes of clients since.
+        replayer.checkpoints.confirm()
         for database, tag in replayer.tags.items():
             here = replayer.checkpoints.count(TAGS.index(tag))
             there = sizes.get(database, 0)
@@ -134,10 +140,7 @@ class CutOver:
                 self._different_s = self._different_s or time.monotonic()
                 if time.monotonic() - self._different_s < _DIFFERENT_S:
                     return why
-                raise CommandFailed(
-                    f"{why}, so the cut-over is cancelled. Empty the cluster (FLUSHALL), and run"
-                    " --follow again"
-                )
+                raise CommandFailed(f"{why}, so the cut-over is cancelled: {START_AGAIN}")
         return ""
 
 

@@ -36,7 +36,7 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer import redis_import, source
 from eraft.tools.importer.follow import fetching, lineage
-from eraft.tools.importer.follow.cut_over import CutOver
+from eraft.tools.importer.follow.cut_over import START_AGAIN, CutOver
 from eraft.tools.importer.follow.replica_link import ReplicaLink
 from eraft.tools.importer.follow.spool import Progress, Spool
 from eraft.tools.importer.left_behind import Reason
@@ -230,7 +230,7 @@ class LiveImport:
             f" It has {counted(there, 'key')} and has run for {info.number('uptime_in_seconds')} s."
             f" The copy in the cluster has {counted(self.replayer.count_keys(), 'key')}, and is"
             " kept.\n  First save that copy: eraft export FILE\n  If the source's data is right,"
-            " empty the cluster (FLUSHALL), and run --follow again.\n  Only if the source has lost"
+            f" {START_AGAIN}.\n  Only if the source has lost"
             " its data, finish with --cut-over --without-source. That drops every write which the"
             " source has taken since the link broke"
         )
@@ -283,10 +283,11 @@ class LiveImport:
         checkpoints = self.replayer.checkpoints
         # A leader of a release before protocol 8 lets clients write, and a killed importer may not
         # have finished its check that the databases were empty. So the keys may be a client's.
-        if not (self._has_begun or self._replaces) and (keys := checkpoints.count_own()):
+        if not (self._has_begun or self._replaces) and checkpoints.has_own_keys():
+            keys = counted(self.replayer.count_keys(), "key")
             raise CommandFailed(
-                "the earlier import cannot be resumed, and its databases have"
-                f" {counted(keys, 'key')}. To delete them all and copy the source again, add"
+                f"the earlier import cannot be resumed, and its databases have {keys}, which"
+                " clients may have written. To delete them and copy the source again, add"
                 f" {Existing.REPLACE}"
             )
         self._spool.clear()
@@ -344,8 +345,8 @@ class LiveImport:
             return True
         raise CommandFailed(
             "an earlier command has already cut over. If the application has not written to the"
-            " source since, run it on eraft. If it has, empty the cluster (FLUSHALL), and run"
-            " --follow again"
+            " source since, run it on eraft. If it has, and has written nothing to eraft that you"
+            f" need, {START_AGAIN}"
         )
 
     # Following
@@ -439,8 +440,7 @@ class LiveImport:
             key = validation.keys_of(validation.lookup(args), args)[0]
             raise CommandFailed(
                 f"{escaped(args[0])} has failed on the key {self._sender.name_of(key)}:"
-                f" {escaped(failure.error)}. So the copy differs from the source: empty the cluster"
-                " (FLUSHALL), and run --follow again"
+                f" {escaped(failure.error)}. So the copy differs from the source: {START_AGAIN}"
             )
         self._progress.losses += (
             (offset, number, key.decode("latin-1"), *why) for offset, (number, key), why in losses

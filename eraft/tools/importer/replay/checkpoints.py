@@ -169,9 +169,14 @@ class Checkpoints:
                 self._request(database, value, b"", commands)
             del self._values[database]
 
-    def count_own(self) -> int:
-        """Return how many keys `discard` would delete."""
-        return sum(map(self.count, self._values))
+    def confirm(self) -> None:
+        """Raise CommandFailed unless all databases still belong to this run."""
+        for database in self._values:
+            self._execute(database, [])
+
+    def has_own_keys(self) -> bool:
+        """Return whether `discard` would delete keys."""
+        return any(map(self.count, self._values))
 
     def count(self, database: int) -> int:
         """Return how many keys a database has, with the expired ones and without its checkpoint."""
@@ -231,7 +236,8 @@ class Checkpoints:
             value, _, _ = self._request(database, value, wanted, self.repair(failure))
         if value != wanted:
             raise CommandFailed(
-                f"database {database} of the cluster was emptied, or another import has taken it"
+                f"database {database} of the cluster was emptied, has lost its key"
+                f" {replay.CHECKPOINT.decode()}, or was taken by another import"
             )
         self._values[database] = wanted
 
