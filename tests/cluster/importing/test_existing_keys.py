@@ -83,6 +83,13 @@ def test_a_database_that_has_keys_is_refused_or_replaced_and_no_other(moving, gi
     assert contents(moving.front, 6) == contents(moving.front, 0)
 
 
+def test_more_keys_are_replaced_than_are_deleted_at_once(moving, monkeypatch) -> None:
+    monkeypatch.setattr("eraft.tools.importer.occupancy._DELETED_AT_ONCE", 2)
+    call(moving.front, "MSET", "x", 1, "y", 2, "z", 3)
+    file = export(moving.directory / "e", ("SET", "a", "1"))
+    assert (moving.run(file, "--replace")[0], keys(moving)) == (0, "a")
+
+
 @SOURCES
 def test_a_merge_changes_no_key_and_names_those_that_differ(moving, given) -> None:
     for line in ("SET a 1", "RPUSH b live", "RPUSH jobs live", "SADD set live"):
@@ -218,6 +225,15 @@ def test_a_replay_replaces_no_database_in_which_the_source_has_no_keys(moving, r
     assert (keys(moving), keys(moving, 5)) == ("live", "other")
     assert moving.run(*words, "--replace", "--database", 0)[0] == 0
     assert (keys(moving)[0], keys(moving, 5)) == ("a", "other")
+
+
+def test_a_replay_replaces_no_database_for_writes_without_keys(moving) -> None:
+    file = moving.directory / "appendonly.aof"
+    keyless = ("MULTI",), ("FLUSHDB",), ("FUNCTION", "FLUSH"), ("EXEC",), ("FLUSHALL",)
+    writes = ("SELECT", 5), *keyless, ("SELECT", 0), ("SET", "a", "1")
+    file.write_bytes(b"".join(admin.encode(*it) for it in writes))
+    call(moving.front, "RPUSH", "other", "job", database=5)
+    assert (moving.run(file, "--replace")[0], keys(moving, 5)) == (1, "other")
 
 
 def test_the_marker_of_an_unfinished_import_in_the_source_is_no_conflict(moving) -> None:

@@ -50,6 +50,14 @@ def test_without_a_password_only_the_own_machine_comes_in_whatever_it_sends(worl
     assert authenticator.authenticate(b"default", b"x", far) is None
 
 
+def test_no_client_awaits_a_password_that_no_supervisor_can_set(world: World) -> None:
+    authenticator = world.nodes[1].authenticator
+    authenticator._awaits_password = True
+    assert ask(world, world.connect(2), "ACL SETUSER default -@admin") == [b"+OK"]
+    world.until(lambda: authenticator.revision == 1)
+    assert ask(world, world.connect(1), "PING") == [b"+PONG"]
+
+
 def test_commands_behind_a_change_of_users_see_it(world: World) -> None:
     pipeline = ("ACL SETUSER x on >p +ping +acl|whoami", "AUTH x p", "PING", "GET a")
     assert ask(world, world.connect(world.leader(1)), *pipeline) == [

@@ -142,6 +142,14 @@ def test_a_lexical_range_over_ties_of_an_earlier_release_is_refused(
     assert not isinstance(older.execute(*command), bytes)
 
 
+def test_two_ties_of_an_earlier_release_are_refused_but_one_is_not(older: Group) -> None:
+    command = ("ZLEXCOUNT", "z", b"[" + member(0), "+")
+    assert older.execute("ZREMRANGEBYRANK", "z", 2, -1) == 8
+    assert older.execute(*command).startswith(UNORDERED)
+    older.execute("ZPOPMIN", "z")
+    assert older.execute(*command) == 1
+
+
 def test_ties_of_an_earlier_release_can_be_ranked_and_taken(older: Group) -> None:
     stored = members(older)
     assert [older.execute("ZRANK", "z", it) for it in stored] == [*range(10)]

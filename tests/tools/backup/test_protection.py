@@ -52,6 +52,11 @@ def test_an_open_user_keeps_its_restrictions():
     assert protection.preserved(Accounts(), own)[0].users == own.users
 
 
+def test_restrictions_of_an_open_default_user_protect_a_cluster():
+    taken, _ = protection.preserved(accounts(app=OPEN), accounts(default="on nopass +ping"))
+    assert not taken.users["app"].enabled
+
+
 def test_a_user_that_the_backup_switches_off_keeps_its_password():
     own = accounts(app=f"on {OURS} {ALL}")
     taken, _ = protection.preserved(accounts(app="off nopass +get"), own)
