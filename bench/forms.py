@@ -34,6 +34,7 @@ State = tuple[Request, ...]
 LONG = 33
 """The number of words in a long list."""
 ON_KEYS = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.ONCE)
+ALWAYS_REFUSED = (b"ERAFT.REPLAY", b"OBJECT|IDLETIME")
 
 SCRIPT = "return(redis.call('GET',KEYS[1]))"
 LIBRARY = """#!lua name=bench
@@ -183,9 +184,9 @@ class Form(NamedTuple):
 
 
 def declared() -> list[CommandSpec]:
-    """Return all commands on keys, but ERAFT.REPLAY, which no ordinary connection may call."""
+    """Return all commands on keys, but those that no ordinary connection gets an answer to."""
     import_module("eraft.node.commands.dispatch")  # declares them
-    return [spec for spec in in_order() if spec.kind in ON_KEYS and spec.name != b"ERAFT.REPLAY"]
+    return [spec for spec in in_order() if spec.kind in ON_KEYS and spec.name not in ALWAYS_REFUSED]
 
 
 def named(text: str) -> list[CommandSpec]:

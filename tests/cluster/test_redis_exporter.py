@@ -84,7 +84,7 @@ def test_the_dashboard_has_all_its_series(url: str) -> None:
 def test_redis_py_reads_the_reports_on_memory_and_latency(url: str, protocol: int) -> None:
     with redis.Redis.from_url(url, protocol=protocol) as client:
         client.set("counted", 1)
-        wait_until(lambda: client.memory_stats()["keys.count"] > 0, "the key is announced")
+        wait_until(lambda: "db.0" in client.memory_stats(), "the key is announced")
         stats = client.memory_stats()
         client.delete("counted")
         assert 0 < stats["dataset.bytes"] <= stats["total.allocated"] <= stats["peak.allocated"]

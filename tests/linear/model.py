@@ -13,6 +13,7 @@ from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.types.keyspace import Data, Reply
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
+from eraft.types import PROTOCOL
 
 NOW_MS = 2_000_000_000_000
 
@@ -22,6 +23,7 @@ Rows: TypeAlias = frozenset[tuple[bytes, bytes]] | None
 """The keys that exist, each with its row; None if there are none."""
 
 _ROWS = ReplicaRows(MemoryStore(), 1)
+_ROWS.protocol = PROTOCOL
 _DATA = Data(_ROWS)
 _DATA.begin(0, NOW_MS)  # so all rows have the same version
 _KEYS = layout.kind_range(_ROWS.generation, layout.DATA)

@@ -172,7 +172,7 @@ class Client:
         for count, commands, is_transaction in self.expected:
             *others, reply = [read_reply(stream) for _ in range(count)]
             failed = [it for it in (*others, reply) if isinstance(it, Error)]
-            errors.update(re.sub(rb"\d+", b"N", it[:52]).decode() for it in failed)
+            errors.update(re.sub(rb"\d+", b"N", it[:56]).decode() for it in failed)
             reply = as_in_model(reply)
             only_reads = all(it[0] in ("GET", "MGET") for it in commands)
             if isinstance(reply, Error) or (is_transaction and (reply is None or only_reads)):

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from eraft import limits
-from eraft.shardkv.errors import REPLY_TOO_LARGE, VALUE_TOO_LARGE
+from eraft.shardkv.errors import REPLY_TOO_LARGE
 from eraft.shardkv.types import string_pieces
 from eraft.storage import rows as layout
 from tests.shardkv.group import Group
@@ -27,7 +27,7 @@ def test_a_bitmap_has_the_size_of_that_of_redis(group):
     assert group.execute("STRLEN", "k") == 512 * limits.MIB
     assert (group.execute("BITCOUNT", "k"), group.execute("BITPOS", "k", 1)) == (1, LAST_BIT)
     assert b"out of range" in group.execute("SETBIT", "k", LAST_BIT + 1, 1)
-    assert group.execute("APPEND", "k", "x") == VALUE_TOO_LARGE
+    assert group.execute("APPEND", "k", "x").startswith(b"ERR string exceeds maximum allowed size")
     assert group.execute("GET", "k") == group.execute("GETDEL", "k") == REPLY_TOO_LARGE
     assert group.execute("GETRANGE", "k", -2, -1) == b"\0\1"
     assert sum(map(len, group.dump().values())) < 2000

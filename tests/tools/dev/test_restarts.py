@@ -9,6 +9,9 @@ from redis import AuthenticationError, Redis, ResponseError
 
 from eraft.errors import ConfigError
 from eraft.tools.dev import temporary_data
+from eraft.tools.dev.configured_users import ConfiguredAclFile
+from eraft.tools.dev.directives import Directive, Report
+from eraft.tools.dev.redis_settings import RedisSettings
 from tests.cli.local import eraft
 from tests.tools.dev.running import serving
 
@@ -121,6 +124,14 @@ def test_temporary_data_on_another_file_system_is_not_called_kept(tmp_path: Path
     assert not os.listdir(tmp_path)
 
 
+def test_a_user_of_an_earlier_release_that_no_aclfile_can_have_is_not_saved(tmp_path: Path) -> None:
+    file = tmp_path / "users.acl"
+    settings = RedisSettings([Directive("aclfile", (bytes(file),))], Report())
+    with pytest.raises(ConfigError, match="no aclfile can have"):
+        ConfiguredAclFile(settings).save([b"user two\nlines off"])
+    assert not file.exists()
+
+
 @pytest.mark.system
 def test_acl_save_and_load_use_the_aclfile(tmp_path: Path) -> None:
     file, flags = tmp_path / "users.acl", (*DEV, "--aclfile", "users.acl")
@@ -129,9 +140,8 @@ def test_acl_save_and_load_use_the_aclfile(tmp_path: Path) -> None:
         client.execute_command("ACL", "SETUSER", "app", "on", ">pw", "%R~a*", "&b", "+@read")
         assert client.acl_save()
         users = client.acl_list()
-        client.execute_command("ACL", "SETUSER", "two\nlines")
-        with pytest.raises(ResponseError, match="not saved"):
-            client.acl_save()
+        with pytest.raises(ResponseError, match="can't contain spaces"):
+            client.execute_command("ACL", "SETUSER", "two\nlines")
     with serving(tmp_path, *flags) as node, Redis.from_url(node.url) as client:
         assert client.acl_list() == users
         file.write_text("user new on\nuser wrong what\n")
