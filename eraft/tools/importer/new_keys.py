@@ -45,11 +45,14 @@ class NewKeys:
         a repeated import overwrites the parts that a killed one has left, and no other one does."""
         self.staged: dict[bytes, bytes] = {}
         """By key: the staging name under which the cluster may have it now."""
+        self.has_added = False
+        """Whether the cluster may have got a key under its own name."""
         self._sender = sender
 
     def send(self, commands: Sequence[Command]) -> None:
         """Add whole keys."""
         self.before_keys(it.key for it in commands)
+        self.has_added |= bool(commands)
         self._add_strings([it for it in commands if _is_set(it)])
         others = [it for it in commands if not _is_set(it)]
         with self._named():
@@ -62,6 +65,7 @@ class NewKeys:
         with self._named():
             count = self._sender.send_piece(self._stage(piece))
         if piece.ends_key:
+            self.has_added = True
             self._publish({piece.key})
         return count
 

@@ -60,6 +60,8 @@ class Occupancy:
         self._fingerprint = ""
         self._unmarked: set[bytes] = set()
         """The tags of the databases that need a marker before their first key."""
+        self._own_markers: list[bytes] = []
+        """The markers that this run has set."""
 
     def make_room(self, fingerprint: str, filled: Callable[[], Collection[int]]) -> None:
         """Refuse the databases that have keys and would get some, or empty them for --replace.
@@ -88,6 +90,7 @@ class Occupancy:
         self._unmarked = {*self._tags.values()} if fingerprint else set()
         occupied = {at: tag for at, tag in self._tags.items() if self._has_keys(tag)}
         resumed = [at for at in occupied if markers.get(at) == self._fingerprint]
+        self._unmarked -= {occupied[at] for at in resumed}
         others = occupied.keys() - resumed
         tags = [occupied[at] for at in sorted(others and others.intersection(filled()))]
         if tags and self._existing is None:
@@ -109,7 +112,12 @@ class Occupancy:
         tags = {it[: it.index(b"}") + 1] if self._is_standalone else b"" for it in keys}
         markers = [tag + MARKER for tag in tags & self._unmarked]
         self._sender.for_each("SET", markers, self._fingerprint, "EX", str(_MARKER_S))
+        self._own_markers += markers
         self._unmarked -= tags
+
+    def withdraw(self) -> None:
+        """Delete the markers of a run that has failed before its first complete key."""
+        self._sender.for_each("DEL", self._own_markers)
 
     def unmark(self, filled: Iterable[int]) -> None:
         """Delete the markers, once these databases of the source have arrived."""

@@ -129,7 +129,8 @@ def opened(
     is_upgraded = backup_format.format_of(nodes) == backup_format.FORMAT
     with _connected(nodes, addresses, mode, is_upgraded) as sender:
         new_keys = NewKeys(sender)
-        with _only_whole_keys(sender, new_keys):
+        occupancy = Occupancy(nodes, sender, mode, tags, existing)
+        with _only_whole_keys(sender, new_keys, occupancy):
             yield Target(
                 nodes,
                 sender,
@@ -142,7 +143,7 @@ def opened(
                 existing,
                 OwnLibraries(codes, replaces),
                 new_keys,
-                Occupancy(nodes, sender, mode, tags, existing),
+                occupancy,
             )
 
 
@@ -190,12 +191,14 @@ def _connected(
 
 
 @contextlib.contextmanager
-def _only_whole_keys(sender: CommandSender, new_keys: NewKeys) -> Iterator[None]:
+def _only_whole_keys(
+    sender: CommandSender, new_keys: NewKeys, occupancy: Occupancy
+) -> Iterator[None]:
     """If an import fails, delete its staged keys. If that fails too, name one in the error."""
     try:
         yield
     except (EraftError, OSError, KeyboardInterrupt) as error:
-        if not (note := _discard_staged(sender, new_keys)):
+        if not (note := _discard_staged(sender, new_keys, occupancy)):
             raise
         if isinstance(error, KeyboardInterrupt):
             raise KeyboardInterrupt(*error.args, note) from None
@@ -203,7 +206,7 @@ def _only_whole_keys(sender: CommandSender, new_keys: NewKeys) -> Iterator[None]
         raise kind(f"{error}; {note}") from error
 
 
-def _discard_staged(sender: CommandSender, new_keys: NewKeys) -> str:
+def _discard_staged(sender: CommandSender, new_keys: NewKeys, occupancy: Occupancy) -> str:
     """Try to delete the staged keys; return in words what may be left, "" if nothing is."""
     if not new_keys.staged:
         return ""
@@ -214,4 +217,8 @@ def _discard_staged(sender: CommandSender, new_keys: NewKeys) -> str:
         name = sender.name_of(next(iter(new_keys.staged.values())))
         why = str(error) or "interrupted"
         return f"incomplete copies may be left, such as the key {name}: delete them ({why})"
+    if not new_keys.has_added:
+        # A marker that stays does no harm, and expires.
+        with contextlib.suppress(EraftError):
+            occupancy.withdraw()
     return ""
